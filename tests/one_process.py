@@ -1,6 +1,7 @@
 """What checks in Python share: counting, and the whole system in one process. Needs the standard library only."""
 
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -37,6 +38,13 @@ class Checks:
             self.failed += 1
             print(f"not ok - {self.area}: {what}: {why}", flush=True)
         return holds
+
+
+def call(url: str, body: "dict | None" = None) -> dict:
+    """The answer to a GET, or to a POST if there is a body."""
+    request = urllib.request.Request(url, None if body is None else json.dumps(body).encode(), {"X-Chaos": "1"})
+    with urllib.request.urlopen(request, timeout=15) as answer:
+        return json.load(answer)
 
 
 def find_lb(system: "subprocess.Popen[bytes]", log: pathlib.Path, path: str) -> str:

@@ -56,8 +56,9 @@ pub fn log_writer() -> Above<io::Stderr> {
 
 /// Prints an error on standard error.
 pub fn say_error(message: &str) {
+    let message = service::wrap::for_stderr(&format!("error: {}", hide_passwords(message)));
     // A failed write to a broken terminal is ignored, here and below.
-    let _ = writeln!(Above(io::stderr()), "error: {}", hide_passwords(message));
+    let _ = writeln!(Above(io::stderr()), "{message}");
 }
 
 /// Prints a line on standard output.

@@ -16,7 +16,7 @@
 //! - [`tasks`]: named background loops, whose state `/ready` shows.
 //! - [`metrics`]: a Prometheus registry per service, for `/metrics`.
 //! - [`traces`]: sends spans to an OpenTelemetry collector.
-//! - [`visible`](mod@visible): makes stored texts safe for a terminal.
+//! - [`visible`](mod@visible): makes stored texts safe for a terminal. [`wrap`]: fits messages to its width.
 //! - [`shutdown`]: one stop signal for all loops.
 //! - [`program`]: the common `main`.
 
@@ -38,6 +38,7 @@ pub mod tasks;
 pub mod testing;
 pub mod traces;
 pub mod visible;
+pub mod wrap;
 
 /// The allocator for programs that handle many small, short-lived allocations, mostly JSON. Each of them sets it in its
 /// `main.rs`.

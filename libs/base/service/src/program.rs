@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 
 use crate::secrets::hide_passwords;
 use crate::settings::{CommonArgs, SettingError};
-use crate::{Shutdown, logging, net, settings};
+use crate::{Shutdown, logging, net, settings, wrap};
 
 /// How long a health check may take in all.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -144,7 +144,7 @@ pub fn announce(service: &str, listener: &TcpListener) {
     reason = "the program ends here; its last word goes to whoever started it"
 )]
 fn fail(message: &str) -> ExitCode {
-    eprintln!("error: {}", hide_passwords(message));
+    eprintln!("{}", wrap::for_stderr(&format!("error: {}", hide_passwords(message))));
     ExitCode::FAILURE
 }
 

@@ -104,7 +104,7 @@ pub fn try_parse_from<C: Parser>(
 /// Prints `message` and exits with status 2, which means wrong usage.
 #[expect(clippy::print_stderr, reason = "the program ends here, before logging is set up")]
 pub fn exit_with(message: &str) -> ! {
-    eprintln!("error: {message}");
+    eprintln!("{}", crate::wrap::for_stderr(&format!("error: {message}")));
     std::process::exit(2)
 }
 

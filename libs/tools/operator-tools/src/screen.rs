@@ -81,7 +81,7 @@ pub fn redraw(text: &str) -> io::Result<()> {
 pub fn complain(line: &str) {
     let line = hide_passwords(line);
     let line = if io::stderr().is_terminal() {
-        visible(&line)
+        service::wrap::for_stderr(&visible(&line)).into()
     } else {
         line
     };

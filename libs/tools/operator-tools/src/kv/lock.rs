@@ -1,4 +1,4 @@
-//! `dronedispatch kv lock NAME -- COMMAND`: runs a command while it holds a lock.
+//! `dronedispatch kv lock NAME -- CMD`: runs a command while it holds a lock.
 //!
 //! The lock is renewed three times within its time to live. The command gets `LOCK_FENCE` in its environment and should
 //! send it with its writes (`kv put --fence`), so that writes of a former holder are refused. If the lock is lost, or
@@ -67,7 +67,7 @@ pub struct Args {
     #[arg(long, value_enum, default_value = "kill")]
     pub on_lost: OnLost,
     /// The command and its arguments; it gets LOCK_NAME and LOCK_FENCE in its environment
-    #[arg(last = true, required = true, value_name = "COMMAND")]
+    #[arg(last = true, required = true, value_name = "CMD")]
     pub command: Vec<String>,
 }
 

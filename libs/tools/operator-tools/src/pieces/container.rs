@@ -11,10 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow, ensure};
 use service::clock::system_clock;
 use slo::lines::Lines;
 use slo::time::rfc3339;
+use tokio::sync::oneshot;
 
 use super::{PIECE_BYTES, PieceSender, copy};
 use crate::compose;
@@ -26,12 +27,21 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// After this many calls without a new line, the log has ended for good.
 const CALLS_WITHOUT_NEWS: u32 = 15;
 
+/// What to do when Compose has no log.
+const OTHER_SOURCES: &str = "The log may also come from a file, or from a pipe with `-`:
+  ACCESS_LOG=text dronedispatch > access.log
+  dronedispatch slo access.log
+  journalctl -u dronedispatch-lb | dronedispatch slo -";
+
 /// Sends the output of `docker compose logs lb`.
 pub(super) fn logs(from_now: bool, follow: bool, sender: PieceSender) -> anyhow::Result<()> {
+    check_container().map_err(|error| anyhow!("{error:#}.\n{OTHER_SOURCES}"))?;
     let (child, out) = start(from_now, follow)?;
+    let (reading, ended) = oneshot::channel::<()>();
     let child = Arc::new(Mutex::new(child));
     let (running, listener) = (Arc::clone(&child), sender.clone());
     thread::spawn(move || {
+        let _reading = reading;
         if !follow {
             if copy(out, &sender)
                 && let Err(error) = end_of(&child)
@@ -68,10 +78,30 @@ pub(super) fn logs(from_now: bool, follow: bool, sender: PieceSender) -> anyhow:
         let _ = lock(&child).kill();
     });
     tokio::spawn(async move {
-        listener.closed().await;
+        // The log ends for the receiver only when this task has dropped its sender too.
+        tokio::select! {
+            () = listener.closed() => {}
+            _ = ended => {}
+        }
         // It may have ended already.
         let _ = lock(&running).kill();
     });
+    Ok(())
+}
+
+/// Fails unless the project in this folder has a container of lb, running or not.
+fn check_container() -> anyhow::Result<()> {
+    let listed = compose::command(&["ps", "--all", "--quiet", SERVICE])?
+        .stdin(Stdio::null())
+        .output()
+        .context("Compose does not start")?;
+    let complaint = String::from_utf8_lossy(&listed.stderr);
+    let complaint = complaint.split_whitespace().collect::<Vec<_>>().join(" ");
+    ensure!(listed.status.success(), "Compose cannot list containers ({complaint})");
+    ensure!(
+        !listed.stdout.trim_ascii().is_empty(),
+        "Compose has no container `{SERVICE}` here"
+    );
     Ok(())
 }
 

@@ -42,11 +42,27 @@ pub(super) struct Drone {
     pub(super) id: String,
     pub(super) status: String,
     pub(super) battery: f64,
+    #[serde(rename = "type")]
+    pub(super) kind: Option<String>,
+    pub(super) zone: Option<String>,
+    pub(super) pos: Option<Point>,
+    pub(super) current_delivery: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub(super) struct Point {
+    pub(super) lat: f64,
+    pub(super) lon: f64,
 }
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Order {
     pub(super) drone_id: Option<String>,
+    pub(super) weight: Option<f64>,
+    pub(super) origin: Option<Point>,
+    pub(super) destination: Option<Point>,
+    pub(super) waits_for: Option<String>,
+    pub(super) delivery_eta: Option<f64>,
     #[serde(flatten)]
     pub(super) order: slo::Order,
 }

@@ -1,4 +1,4 @@
-//! The figures that are shown, computed from the current and the previous snapshot, as JSON and as text.
+//! The figures that are shown, computed from the current and an earlier snapshot, as JSON and as text.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -31,13 +31,13 @@ pub(super) struct Dashboard {
     traffic: Option<Rates>,
     newest: Vec<OrderRow>,
     /// Services that did not answer.
-    errors: Vec<String>,
+    pub(super) errors: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
 pub(super) struct Orders {
     by_status: BTreeMap<String, u64>,
-    /// Since the previous snapshot.
+    /// Since the earlier snapshot.
     placed_per_min: Option<f64>,
     delivered_per_min: Option<f64>,
     /// Among the newest 200 orders.
@@ -75,7 +75,7 @@ struct OrderRow {
 }
 
 impl Dashboard {
-    /// `before`: the previous snapshot, and how many seconds ago it was taken.
+    /// `before`: an earlier snapshot, and how many seconds ago it was taken.
     pub(super) fn new(snapshot: &Snapshot, before: Option<(&Snapshot, f64)>, orders: usize) -> Self {
         let now = snapshot.stats.as_ref().map(|stats| stats.now);
         let shown = |order: &Order| OrderRow {
@@ -98,8 +98,8 @@ impl Dashboard {
         }
     }
 
-    /// Writing to a String cannot fail, so results are ignored here and below.
-    pub(super) fn text(&self) -> String {
+    /// The figures without the list of orders. Writing to a String cannot fail, so results are ignored here and below.
+    pub(super) fn summary(&self) -> String {
         let mut text = String::new();
         if let Some(orders) = &self.orders {
             orders.write(&mut text);
@@ -121,6 +121,49 @@ impl Dashboard {
                 "traffic  {requests} requests/s, {errors} errors/s, {in_flight} under way, {backends} gateways"
             );
         }
+        text
+    }
+
+    /// The most important figures, for a small terminal.
+    pub(super) fn short_summary(&self) -> String {
+        let count = |by_status: &BTreeMap<String, u64>, status: &str| by_status.get(status).copied().unwrap_or(0);
+        let mut text = String::new();
+        if let Some(orders) = &self.orders {
+            let [pending, assigned, flying, delivered, ..] = STATUSES.map(|status| count(&orders.by_status, status));
+            let _ = writeln!(
+                text,
+                "orders {pending} pending, {} flying, {delivered} done",
+                assigned + flying
+            );
+            let (placed, delivered) = (number(orders.placed_per_min, 0), number(orders.delivered_per_min, 0));
+            let _ = writeln!(text, "       {placed} placed/min, {delivered} delivered/min");
+            let [busy, charging, idle, ..] = FLEET.map(|(status, _)| count(&self.fleet.by_status, status));
+            let _ = writeln!(text, "fleet  {busy} busy, {charging} charging, {idle} idle");
+        }
+        if let Some(Cluster {
+            up,
+            backends,
+            hints_waiting,
+            ..
+        }) = &self.cluster
+        {
+            let down = if up < backends {
+                format!(", {} DOWN", backends - up)
+            } else {
+                String::new()
+            };
+            let _ = writeln!(text, "KV     {up} of {backends} nodes up{down}, {hints_waiting} hints");
+        }
+        if let Some(rates) = &self.traffic {
+            let (requests, errors) = (number(rates.requests_per_sec, 1), number(rates.errors_per_sec, 1));
+            let _ = writeln!(text, "lb     {requests} requests/s, {errors} errors/s");
+        }
+        text
+    }
+
+    /// Everything, as plain lines.
+    pub(super) fn text(&self) -> String {
+        let mut text = self.summary();
         if !self.newest.is_empty() {
             let _ = writeln!(
                 text,

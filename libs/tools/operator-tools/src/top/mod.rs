@@ -1,27 +1,41 @@
 //! `dronedispatch top`: the main figures of the dashboard in a terminal.
+//!
+//! `collect` asks the services, `window` and `dashboard` compute the figures, `view` follows the keys, `layout` arranges the screen, and
+//! `terminal` draws it.
 
 mod collect;
 mod dashboard;
+mod layout;
+mod table;
+mod terminal;
 #[cfg(test)]
 mod tests;
+mod view;
+mod window;
 
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args as ClapArgs;
+use crossterm::event::Event;
 use service::Shutdown;
 use service::settings::positive;
 use tokio::time::Instant;
 
 use self::collect::{Collector, Snapshot};
 use self::dashboard::Dashboard;
+use self::table::Table;
+use self::terminal::Terminal;
+use self::view::View;
+use self::window::RateWindow;
 use crate::ports::{self, PortBase};
 use crate::{COULD_NOT_RUN, ended, run, screen};
 
 /// Watch orders, drones, the KV and the traffic in a terminal
 ///
-/// On a terminal it is renewed in place until Ctrl-C. Elsewhere, and with --once or --json, it looks twice, for rates, prints once and ends.
+/// On a terminal it is renewed in place: / searches, s and r sort, Enter shows details, Tab the drones, q quits.
+/// Elsewhere, and with --once or --json, it looks twice, for rates, prints once and ends.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
     /// lb, http://host:port; by default the one of the system on this machine
@@ -65,15 +79,14 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let collector = Collector::new(&lb, &kvfront)?;
     let interval = Duration::try_from_secs_f64(args.interval)?;
     let is_once = args.once || args.json || !std::io::stdout().is_terminal();
-    let mut last: Option<(Instant, Snapshot)> = None;
+    if !is_once && let Ok(terminal) = Terminal::open() {
+        interact(terminal, &collector, interval, args.orders, &shutdown).await?;
+        return Ok(0);
+    }
+    let (mut window, mut is_first) = (RateWindow::default(), true);
     loop {
-        let at = Instant::now();
-        let snapshot = collector.collect().await;
-        let before = last
-            .as_ref()
-            .map(|(before, snapshot)| (snapshot, at.duration_since(*before).as_secs_f64()));
-        let dashboard = Dashboard::new(&snapshot, before, args.orders);
-        if is_once && before.is_some() {
+        let dashboard = window.add(Instant::now(), &collector.collect().await, args.orders);
+        if is_once && !is_first {
             screen::answer(&if args.json {
                 format!("{}\n", serde_json::to_string(&dashboard)?)
             } else {
@@ -84,9 +97,45 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         if !is_once && screen::redraw(&dashboard.text()).is_err() {
             return Ok(0);
         }
-        last = Some((at, snapshot));
+        is_first = false;
         if !shutdown.sleep(interval).await {
             return Ok(0);
+        }
+    }
+}
+
+/// Redraws after each look and each key, until the user quits. Keys work while a service keeps a look waiting.
+async fn interact(
+    mut terminal: Terminal,
+    collector: &Collector,
+    interval: Duration,
+    orders: usize,
+    shutdown: &Shutdown,
+) -> std::io::Result<()> {
+    let look_after = |pause| {
+        Box::pin(async move {
+            tokio::time::sleep(pause).await;
+            (Instant::now(), collector.collect().await)
+        })
+    };
+    let mut look = look_after(Duration::ZERO);
+    let (mut window, mut view, mut snapshot) = (RateWindow::default(), View::new(Table::Orders), Snapshot::default());
+    let mut dashboard = Dashboard::new(&snapshot, None, 0);
+    loop {
+        view.refresh(&snapshot);
+        terminal.draw(&layout::lines(&dashboard, &view, Terminal::size(), orders))?;
+        tokio::select! {
+            (at, newer) = &mut look => {
+                dashboard = window.add(at, &newer, 0);
+                snapshot = newer;
+                look = look_after(interval);
+            }
+            event = terminal.events.recv() => match event {
+                Some(Event::Key(key)) if view.press(key).is_break() => return Ok(()),
+                Some(_) => {}
+                None => return Ok(()),
+            },
+            () = shutdown.stopped() => return Ok(()),
         }
     }
 }

@@ -1,13 +1,14 @@
 use axum::routing::get;
 use axum::{Json, Router};
 use clap::Parser;
+use crossterm::event::KeyCode;
 use serde_json::json;
 use service::Shutdown;
 use tokio::net::TcpListener;
 
 use super::collect::{Collector, Traffic};
 use super::dashboard::Dashboard;
-use super::{Args, watch};
+use super::{Args, Table, View, layout, watch};
 
 #[derive(Parser)]
 struct Cli {
@@ -126,4 +127,35 @@ fn counters_are_read() {
         }
     );
     assert_eq!(Traffic::of("kvfront_ops_total 3\n"), None);
+}
+
+#[tokio::test]
+async fn the_screen_fits_any_terminal_and_passes_no_control_character() {
+    let url = system(1).await;
+    let mut snapshot = Collector::new(&url, &url).unwrap().collect().await;
+    snapshot.newest[0].drone_id = Some("\x1b[2J\r\n".to_owned());
+    snapshot.errors.push("\x07 long ".repeat(50));
+    let (dashboard, mut view) = (Dashboard::new(&snapshot, None, 0), View::new(Table::Orders));
+    for key in [
+        KeyCode::Enter,
+        KeyCode::Esc,
+        KeyCode::End,
+        KeyCode::Tab,
+        KeyCode::Char('/'),
+        KeyCode::Char('é'),
+        KeyCode::Enter,
+    ] {
+        view.refresh(&snapshot);
+        for (width, height) in [(1, 1), (10, 3), (46, 14), (80, 24), (300, 90)] {
+            let lines = layout::lines(&dashboard, &view, (width, height), 10);
+            assert_eq!(lines.len(), height);
+            assert!(
+                lines
+                    .iter()
+                    .all(|(_, text)| text.chars().count() <= width && !text.contains(char::is_control)),
+                "{lines:?}"
+            );
+        }
+        assert!(view.press(key.into()).is_continue());
+    }
 }

@@ -1,0 +1,144 @@
+//! Arranges figures, table and help for a terminal of any size.
+
+use service::visible::visible_in_line;
+use service::wrap::wrapped;
+
+use super::dashboard::Dashboard;
+use super::table::{COLUMNS, Row, Table};
+use super::view::{Mode, View};
+
+/// From this width on, ids and figures are shown in full.
+const WIDE: usize = 76;
+/// Lines that the table keeps for itself: the heading and some rows.
+const TABLE_LINES_MIN: usize = 6;
+/// Most lines about services that do not answer.
+const ERROR_LINES_MAX: usize = 3;
+
+/// How a line stands out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Emphasis {
+    Plain,
+    Heading,
+    Cursor,
+    Alarm,
+}
+
+pub(super) type Line = (Emphasis, String);
+
+/// Exactly `height` lines of at most `width` characters, none of them a control character.
+pub(super) fn lines(
+    dashboard: &Dashboard,
+    view: &View,
+    (width, height): (usize, usize),
+    orders_max: usize,
+) -> Vec<Line> {
+    let room = height.saturating_sub(1);
+    let mut lines = if let Mode::Details(row) = &view.mode {
+        details(view.table, row, width)
+    } else {
+        let mut lines = summary(dashboard, width, room.saturating_sub(TABLE_LINES_MIN));
+        let rows = room.saturating_sub(lines.len() + 1);
+        lines.extend(table(
+            view,
+            width,
+            if view.table == Table::Orders {
+                rows.min(orders_max)
+            } else {
+                rows
+            },
+        ));
+        lines
+    };
+    lines.resize(room, (Emphasis::Plain, String::new()));
+    lines.push((Emphasis::Heading, help(view, width)));
+    for (_, text) in &mut lines {
+        *text = visible_in_line(text).chars().take(width).collect();
+    }
+    lines
+}
+
+fn paragraph(emphasis: Emphasis, text: &str, width: usize) -> Vec<Line> {
+    wrapped(text, width)
+        .lines()
+        .map(|line| (emphasis, line.to_owned()))
+        .collect()
+}
+
+fn summary(dashboard: &Dashboard, width: usize, room: usize) -> Vec<Line> {
+    let errors = dashboard
+        .errors
+        .iter()
+        .flat_map(|error| paragraph(Emphasis::Alarm, &format!("! {error}"), width));
+    let mut lines: Vec<Line> = errors.take(ERROR_LINES_MAX).collect();
+    let full = paragraph(Emphasis::Plain, &format!("{}\n", dashboard.summary()), width);
+    if width >= WIDE && lines.len() + full.len() <= room {
+        lines.extend(full);
+    } else {
+        lines.extend(paragraph(Emphasis::Plain, &dashboard.short_summary(), width));
+    }
+    lines
+}
+
+fn table(view: &View, width: usize, rows: usize) -> Vec<Line> {
+    let id_width = if width >= WIDE && view.table == Table::Orders {
+        36
+    } else {
+        10
+    };
+    let line = |mark: char, [id, status, third, fourth, fifth]: &[String; COLUMNS]| {
+        // The end of an id tells orders apart; its beginning is the time.
+        let id: String = id.chars().skip(id.chars().count().saturating_sub(id_width)).collect();
+        format!("{mark}{id:<id_width$} {status:<9} {third:<10.10} {fourth:>5} {fifth:>7}")
+    };
+    let mut headings = view.table.headings().map(str::to_owned);
+    headings[view.sort_column].push(if view.is_reversed { 'v' } else { '^' });
+    let mut lines = vec![(Emphasis::Heading, line(' ', &headings))];
+    let cursor = view.cursor();
+    for (index, row) in view
+        .rows
+        .iter()
+        .enumerate()
+        .skip((cursor + 1).saturating_sub(rows))
+        .take(rows)
+    {
+        let (emphasis, mark) = if index == cursor {
+            (Emphasis::Cursor, '>')
+        } else {
+            (Emphasis::Plain, ' ')
+        };
+        lines.push((emphasis, line(mark, &row.cells)));
+    }
+    if view.rows.is_empty() && !view.search.is_empty() {
+        lines.push((Emphasis::Plain, " nothing matches".to_owned()));
+    }
+    lines
+}
+
+fn details(table: Table, row: &Row, width: usize) -> Vec<Line> {
+    let cells = table.headings().into_iter().zip(&row.cells);
+    let others = row
+        .details
+        .iter()
+        .filter_map(|(name, value)| Some((*name, value.as_ref()?)));
+    cells
+        .chain(others)
+        .flat_map(|(name, value)| paragraph(Emphasis::Plain, &format!("{name:<9} {value}"), width))
+        .collect()
+}
+
+fn help(view: &View, width: usize) -> String {
+    let other = if view.table == Table::Orders {
+        "drones"
+    } else {
+        "orders"
+    };
+    match view.mode {
+        Mode::Details(_) => "q quit  Esc back".to_owned(),
+        Mode::Search => format!("/{}_", view.search),
+        Mode::List if !view.search.is_empty() => format!("q quit  Esc all  {} match /{}", view.rows.len(), view.search),
+        Mode::List if width >= WIDE => {
+            format!("q quit  / search  s sort  r reverse  Enter details  Tab {other}  arrows move")
+        }
+        Mode::List => format!("q quit  / find  s r sort  Enter  Tab {other}"),
+    }
+}
