@@ -1,23 +1,17 @@
 // What the views of the services behind lb have in common: calls, buttons that make calls, and looking only while visible.
 
+import { isShown, pause } from "/dashboard/address.js";
 import { el, setText } from "/dashboard/dom.js";
-import { addWords, language, onLanguage, t } from "/dashboard/i18n.js";
+import { clock } from "/dashboard/format.js";
+import { onLanguage } from "/dashboard/i18n.js";
+import { request } from "/dashboard/request.js";
 
-addWords({ "api.answered": ["status {status}", "stato {status}"] });
-
-const API = "/api/v1";
 const PERIOD_MS = 2000;
-const TIMEOUT_MS = 4000;
 
-/// A GET, or a POST if there is a body. An error has the service's own words.
-export async function call(path, body) {
-  const options = body ? { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) } : {};
-  const answer = await fetch(API + path, { ...options, signal: AbortSignal.timeout(TIMEOUT_MS) });
-  if (!answer.ok) throw new Error((await answer.json().catch(() => ({}))).message ?? t("api.answered", { status: answer.status }));
-  return answer.json();
-}
+/// A GET, or a POST if there is a body.
+export const call = (path, body) => request(`/api/v1${path}`, { body });
 
-export const timeOf = (text) => (text ? new Date(text).toLocaleTimeString(language()) : "–");
+export const timeOf = (text) => clock(Date.parse(text) / 1000);
 
 /// Buttons that call a service and say what came of it in `note`, in the language of the page.
 export function buttons(note) {
@@ -46,10 +40,7 @@ export function buttons(note) {
 /// Calls `look` every two seconds while the view is visible, and at once when it becomes so.
 export async function whileShown(view, look) {
   for (;;) {
-    if (!document.hidden && location.hash.startsWith(`#${view}`)) await look();
-    await new Promise((resolve) => {
-      const timer = setTimeout(resolve, PERIOD_MS);
-      addEventListener("hashchange", () => (clearTimeout(timer), resolve()), { once: true });
-    });
+    if (isShown(view)) await look();
+    await pause(PERIOD_MS);
   }
 }

@@ -6,12 +6,15 @@ const KEY_ZOOM = 1.5;
 const WHEEL_ZOOM = 0.0016; // per pixel of the wheel
 const CLICK_MAX_PX = 6; // a press that moves further is a drag
 const PADDING_PX = 16;
+const FRAME_MARGIN_PX = 56; // around what the camera moves to
+const FRAME_ZOOM = 2.5; // it zooms no closer by itself
 
 export class Camera {
   constructor() {
     this.bounds = { lat_min: 41.8, lat_max: 41.98, lon_min: 12.37, lon_max: 12.6 };
     this.zoom = 1;
     this.width = this.height = 1;
+    this.covered = 0; // pixels at the right that lie under a card
     this.version = 0; // counts changes
     this.centre();
   }
@@ -43,11 +46,11 @@ export class Camera {
     // A degree of longitude is shorter than one of latitude by the cosine of the latitude.
     const squeeze = Math.cos((((lat_min + lat_max) / 2) * Math.PI) / 180);
     const wide = (lon_max - lon_min) * squeeze;
-    const fit = Math.min((this.width - 2 * PADDING_PX) / wide, (this.height - 2 * PADDING_PX) / (lat_max - lat_min));
+    const fit = Math.min((this.width - this.covered - 2 * PADDING_PX) / wide, (this.height - 2 * PADDING_PX) / (lat_max - lat_min));
     this.perDegree = Math.max(1, fit) * this.zoom;
     this.kx = this.perDegree * squeeze;
     this.ky = -this.perDegree;
-    this.x0 = this.width / 2 - this.lon * this.kx;
+    this.x0 = (this.width - this.covered) / 2 - this.lon * this.kx;
     this.y0 = this.height / 2 - this.lat * this.ky;
     this.version += 1;
   }
@@ -58,6 +61,25 @@ export class Camera {
 
   y(lat) {
     return lat * this.ky + this.y0;
+  }
+
+  placeAt(x, y) {
+    return { lat: (y - this.y0) / this.ky, lon: (x - this.x0) / this.kx };
+  }
+
+  /** Changes some of `lat`, `lon`, `zoom` and `covered`. */
+  set(values) {
+    Object.assign(this, values);
+    this.update();
+  }
+
+  /** Moves so that all these places are in view. @param {{lat: number, lon: number}[]} places */
+  frame(places) {
+    const extent = (values) => [(Math.min(...values) + Math.max(...values)) / 2, Math.max(...values) - Math.min(...values)];
+    const [[lat, high], [lon, wide]] = ["lat", "lon"].map((axis) => extent(places.map((place) => place[axis])));
+    const room = (pixels) => Math.max(1, pixels - 2 * FRAME_MARGIN_PX);
+    const fits = this.zoom * Math.min(room(this.width - this.covered) / (wide * this.kx), room(this.height) / (high * this.perDegree));
+    this.set({ lat, lon, zoom: Math.min(fits, Math.max(this.zoom, FRAME_ZOOM)) });
   }
 
   /** Pixels of a kilometre. */
@@ -72,10 +94,9 @@ export class Camera {
   }
 
   /** Zooms so that the place at (x, y) stays there. */
-  zoomAt(factor, x = this.width / 2, y = this.height / 2) {
+  zoomAt(factor, x = (this.width - this.covered) / 2, y = this.height / 2) {
     const before = this.zoom;
-    const lon = (x - this.x0) / this.kx;
-    const lat = (y - this.y0) / this.ky;
+    const { lat, lon } = this.placeAt(x, y);
     this.zoom *= factor;
     this.update();
     if (this.zoom === before) return;
@@ -84,6 +105,7 @@ export class Camera {
 
   /** Moves towards a place; `part` 1 goes all the way. */
   approach(lat, lon, part) {
+    if (Math.hypot(lat - this.lat, lon - this.lon) * this.perDegree < 1) return; // each move draws the city again
     this.lat += (lat - this.lat) * part;
     this.lon += (lon - this.lon) * part;
     this.update();
@@ -99,6 +121,8 @@ export class Camera {
 export function handControl(canvas, camera, { onClick, onHand, onStep, onCharge }) {
   const fingers = new Map();
   let moved = 0;
+  // On a large screen, one of the camera's pixels is several of the page's.
+  const at = ({ offsetX, offsetY }) => [offsetX, offsetY].map((offset) => (offset * camera.width) / canvas.clientWidth);
   const change = (act) => {
     act();
     onHand();
@@ -108,14 +132,16 @@ export function handControl(canvas, camera, { onClick, onHand, onStep, onCharge 
   canvas.style.touchAction = "pan-y";
 
   canvas.addEventListener("pointerdown", (event) => {
-    fingers.set(event.pointerId, { x: event.offsetX, y: event.offsetY });
+    const [x, y] = at(event);
+    fingers.set(event.pointerId, { x, y });
     canvas.setPointerCapture(event.pointerId);
     if (fingers.size === 1) moved = 0;
   });
   canvas.addEventListener("pointermove", (event) => {
     const finger = fingers.get(event.pointerId);
     if (!finger) return;
-    const to = { x: event.offsetX, y: event.offsetY };
+    const [x, y] = at(event);
+    const to = { x, y };
     moved += Math.hypot(to.x - finger.x, to.y - finger.y);
     if (fingers.size === 2) {
       const other = [...fingers.entries()].find(([id]) => id !== event.pointerId)[1];
@@ -132,16 +158,16 @@ export function handControl(canvas, camera, { onClick, onHand, onStep, onCharge 
   canvas.addEventListener("pointerup", (event) => {
     const wasOne = fingers.size === 1;
     fingers.delete(event.pointerId);
-    if (wasOne && moved <= CLICK_MAX_PX) onClick(event.offsetX, event.offsetY);
+    if (wasOne && moved <= CLICK_MAX_PX) onClick(...at(event));
   });
   canvas.addEventListener("pointercancel", (event) => fingers.delete(event.pointerId));
-  canvas.addEventListener("dblclick", (event) => change(() => camera.zoomAt(2, event.offsetX, event.offsetY)));
+  canvas.addEventListener("dblclick", (event) => change(() => camera.zoomAt(2, ...at(event))));
   canvas.addEventListener("wheel", (event) => {
     // The whole map is visible and cannot be zoomed out further, so the wheel scrolls the page.
     if (camera.zoom === 1 && event.deltaY > 0) return;
     event.preventDefault();
     const pixels = event.deltaMode === 1 ? event.deltaY * 30 : event.deltaY;
-    change(() => camera.zoomAt(Math.exp(-pixels * WHEEL_ZOOM), event.offsetX, event.offsetY));
+    change(() => camera.zoomAt(Math.exp(-pixels * WHEEL_ZOOM), ...at(event)));
   }, { passive: false });
 
   const keys = {

@@ -3,8 +3,7 @@
 import { el, Keyed, setAttribute, setText } from "/dashboard/dom.js";
 import { isWord, t } from "/dashboard/i18n.js";
 import { EXPERIMENTS, Experiment } from "/dashboard/experiments.js";
-
-const TIMEOUT_MS = 6000;
+import { idempotencyKey, request } from "/dashboard/request.js";
 
 /// The name of a mode or an action. Unknown ones are shown as they are.
 const word = (kind, name) => (isWord(`${kind}.${name}`) ? t(`${kind}.${name}`) : String(name));
@@ -18,24 +17,13 @@ function changes(action, mode) {
 }
 
 /// Requests `action` on `service`; resolves when the request was accepted.
-export async function act(service, action) {
-  const answer = await fetch(`/chaos/${service}/${action}`, {
-    method: "POST",
-    // Repeats do no harm. A gateway may be the one to stop; then lb repeats the request.
-    headers: { "X-Chaos": "1", "Idempotency-Key": crypto.randomUUID?.() ?? String(Math.random()) },
-    signal: AbortSignal.timeout(TIMEOUT_MS),
-  });
-  const body = await answer.json();
-  if (!answer.ok) throw new Error(body.detail ?? t("cluster.answered", { path: `/chaos/${service}/${action}`, status: answer.status }));
-  return body;
+export function act(service, action) {
+  // Repeats do no harm. A gateway may be the one to stop; then lb repeats the request.
+  return request(`/chaos/${service}/${action}`, { method: "POST", headers: { "X-Chaos": "1", "Idempotency-Key": idempotencyKey() } });
 }
 
 /// The services that can be broken, and their state.
-export async function services() {
-  const answer = await fetch("/chaos", { signal: AbortSignal.timeout(TIMEOUT_MS) });
-  if (!answer.ok) throw new Error(t("cluster.answered", { path: "/chaos", status: answer.status }));
-  return (await answer.json()).services;
-}
+export const services = async () => (await request("/chaos")).services;
 
 export class Chaos {
   constructor({ panel, services: body, experiments, runAll, follow }) {

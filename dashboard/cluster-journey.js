@@ -1,29 +1,22 @@
-// The journey of a key: its nodes in order, the version on each, and which hint waits where.
+// The journey of a key: its nodes in order, the version and value on each, and which hint waits where.
 
-import { el, setText } from "/dashboard/dom.js";
+import { isShown, onAddress, remember } from "/dashboard/address.js";
+import { el, Keyed, setText } from "/dashboard/dom.js";
+import { clock } from "/dashboard/format.js";
 import { isWord, t } from "/dashboard/i18n.js";
 import { dot } from "/dashboard/cluster-ring.js";
+import { request } from "/dashboard/request.js";
 
-const TIMEOUT_MS = 4000;
 const AGAIN_MS = 700; // how often a visible key is read again
 const KEY_MAX = 1024;
 
 const MARKS = { newest: "●", older: "◐", absent: "○", unknown: "?" };
 
 /// Fetches where a key is stored.
-export async function journeyOf(key) {
-  const answer = await fetch(`/cluster/keys/${encodeURIComponent(key)}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-  const body = await answer.json();
-  if (!answer.ok) throw new Error(body.detail ?? t("cluster.answered", { path: "/cluster/keys", status: answer.status }));
-  return body;
-}
+export const journeyOf = (key) => request(`/cluster/keys/${encodeURIComponent(key)}`);
 
 /// The time in a version; the writer's id follows it.
 const shortVersion = (version) => (version ? version.split("-")[0] : "–");
-
-function when(seconds) {
-  return Number.isFinite(seconds) ? new Date(seconds * 1000).toLocaleTimeString("en-GB") : "–";
-}
 
 function hintText(copy, nodes) {
   if (copy.hint_for) return t("journey.keepsFor", { name: copy.hint_for });
@@ -34,8 +27,19 @@ function hintText(copy, nodes) {
 /// The translation of kvfront's word. Unknown ones are shown as they are.
 const word = (kind, name) => (isWord(`${kind}.${name}`) ? t(`${kind}.${name}`) : String(name));
 
+function makeValue() {
+  const [caption, text] = [el("figcaption"), el("pre", { class: "code", lang: "zxx", tabindex: 0 })];
+  return { root: el("figure", { "data-testid": "journey-value" }, caption, text), caption, text };
+}
+
+/// One value, and the nodes that have it.
+function showValue({ caption, text }, copies) {
+  setText(caption, t("journey.value", { nodes: copies.map(({ name }) => name).join(", "), has: word("has", copies[0].has) }));
+  setText(text, JSON.stringify(copies[0].value, null, 2));
+}
+
 export class Journey {
-  constructor({ form, input, note, body, mark, colourOf }) {
+  constructor({ form, input, note, body, values, mark, colourOf }) {
     Object.assign(this, { form, input, note, body, mark, colourOf });
     this.key = null;
     this.why = "journey.type";
@@ -44,11 +48,18 @@ export class Journey {
       event.preventDefault();
       this.follow(input.value);
     });
+    this.values = new Keyed(values, makeValue, showValue);
+    onAddress("cluster", (address) => {
+      const key = address.get("key");
+      if (key !== this.key) this.follow(key ?? "");
+      if (key) form.scrollIntoView({ block: "center" });
+    });
   }
 
   /// Shows a key, and keeps it up to date.
   follow(key) {
     clearTimeout(this.timer);
+    remember("cluster", { key });
     this.input.value = key;
     this.key = key || null;
     if (!this.key || new TextEncoder().encode(key).length > KEY_MAX) {
@@ -63,6 +74,7 @@ export class Journey {
     this.key = null;
     this.why = why;
     this.body.replaceChildren();
+    this.values.update([], String);
     this.mark(null);
     this.words();
   }
@@ -74,27 +86,30 @@ export class Journey {
 
   async look(key) {
     try {
-      const journey = document.hidden ? null : await journeyOf(key);
+      const journey = isShown("cluster") ? await journeyOf(key) : null;
       if (this.key !== key) return;
       if (journey) this.show(journey);
     } catch (error) {
       if (this.key !== key) return;
       setText(this.note, t("journey.cannot", { why: error.message }));
     }
+    clearTimeout(this.timer);
     this.timer = setTimeout(() => this.look(key), AGAIN_MS);
   }
 
   show(journey) {
     this.mark(journey.partition);
     const { partition, version, copies, nodes, quorum } = journey;
-    setText(this.note, t(version === null ? "journey.nowhere" : "journey.found", { partition, version: shortVersion(version), copies, all: nodes.length, quorum }));
+    setText(this.note, t(version === null ? "journey.nowhere" : "journey.found", { partition: String(partition), version: shortVersion(version), copies, all: nodes.length, quorum }));
     this.body.replaceChildren(...journey.nodes.map((copy, place) =>
       el("tr", { "data-testid": "journey-row", "data-node": copy.name, "data-has": copy.has, "data-hint-for": copy.hint_for ?? "" },
         el("th", { scope: "row" }, `${place + 1}. `, dot(this.colourOf(copy.name)), copy.name),
         el("td", {}, word("role", copy.role)),
         el("td", { class: "has", "data-has": copy.has }, `${MARKS[copy.has] ?? ""} ${word("has", copy.deleted ? "deleted" : copy.has)}`),
         el("td", { class: "code" }, shortVersion(copy.version)),
-        el("td", {}, when(copy.written_at)),
+        el("td", {}, clock(copy.written_at)),
         el("td", {}, hintText(copy, journey.nodes)))));
+    const byVersion = Map.groupBy(nodes.filter((copy) => "value" in copy), (copy) => copy.version);
+    this.values.update([...byVersion.values()], ([first]) => first.name);
   }
 }

@@ -1,6 +1,7 @@
 // One card per node: its state as shape, word and colour, its waiting hints, and its clock.
 
-import { count, el, Keyed, setAttribute, setText, svg } from "/dashboard/dom.js";
+import { el, Keyed, setAttribute, setText, svg } from "/dashboard/dom.js";
+import { amount, count } from "/dashboard/format.js";
 import { isWord, t } from "/dashboard/i18n.js";
 import { dot } from "/dashboard/cluster-ring.js";
 
@@ -57,7 +58,7 @@ export class NodeCards {
     setText(facts.queued, count(node.queued));
     setText(facts.clock, sign(node.clock_ahead_ms));
     setText(facts.answer, ago(node.last_answer_ms_ago));
-    setText(facts.share, `${((100 * node.home_partitions) / this.partitions).toFixed(0)} %`);
+    setText(facts.share, amount((100 * node.home_partitions) / this.partitions, " %"));
     setText(facts.generation, count(node.generation));
     setText(error, node.shown === "up" ? "" : node.error ?? "");
   }

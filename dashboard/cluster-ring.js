@@ -2,6 +2,7 @@
 // position of a key.
 
 import { el, fillTable, svg } from "/dashboard/dom.js";
+import { amount } from "/dashboard/format.js";
 import { isWord, t } from "/dashboard/i18n.js";
 
 const SIZE = 320;
@@ -78,7 +79,7 @@ export class RingDrawing {
       }
     });
     this.bands.replaceChildren(...this.paths.map(({ path }) => path));
-    const share = (partitions) => `${((100 * partitions) / ring.partitions).toFixed(1)} %`;
+    const share = (partitions) => amount((100 * partitions) / ring.partitions, " %", 1);
     fillTable(this.tableBody, rows.map(([name, first, second, ranges]) => [name, share(first), share(second), ranges]));
   }
 

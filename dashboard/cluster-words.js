@@ -55,6 +55,7 @@ addWords({
   "journey.nowhere": ["partition {partition}: no node that answered holds it", "partizione {partition}: nessun nodo che ha risposto la tiene"],
   "journey.found": ["partition {partition}: version {version} on {copies} of {all}, {quorum} make a quorum",
     "partizione {partition}: versione {version} su {copies} di {all}, {quorum} fanno il quorum"],
+  "journey.value": ["Value on {nodes} ({has})", "Valore su {nodes} ({has})"],
   "journey.role": ["Role", "Ruolo"],
   "journey.has": ["Has", "Ha"],
   "journey.version": ["Version", "Versione"],

@@ -4,27 +4,22 @@
 // It asks the gateway only while it is visible, and less often while there is no answer. It shows the age of its data.
 
 import "/dashboard/cluster-words.js";
+import { isShown, pause } from "/dashboard/address.js";
 import { Chaos } from "/dashboard/chaos.js";
 import { NodeCards, shownState } from "/dashboard/cluster-nodes.js";
 import { RingDrawing } from "/dashboard/cluster-ring.js";
 import { Journey } from "/dashboard/cluster-journey.js";
-import { count, fillTable, rate, setAttribute, setText } from "/dashboard/dom.js";
+import { byId, fillTable, setAttribute, setText } from "/dashboard/dom.js";
+import { count, rate } from "/dashboard/format.js";
 import { onLanguage, t, translate } from "/dashboard/i18n.js";
+import { request } from "/dashboard/request.js";
 
 const PERIOD_MS = 450; // the gateway renews its data every 400 ms, so what is shown is less than a second old
 const BACKOFF_MAX_MS = 8000;
-const TIMEOUT_MS = 4000;
 const RATE_SPAN_MS = 10_000; // rates are averages over this time
 const LATE_FAILURES = 2;
 
-const byId = (id) => document.getElementById(id);
 const view = byId("cluster-view");
-
-async function getJson(path) {
-  const answer = await fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-  if (!answer.ok) throw new Error(t("cluster.answered", { path, status: answer.status }));
-  return answer.json();
-}
 
 /// Rates of counters over the last RATE_SPAN_MS. They begin anew when the source changes, for example after a restart.
 class Rates {
@@ -56,6 +51,7 @@ const journey = new Journey({
   input: byId("journey-key"),
   note: byId("journey-note"),
   body: byId("journey-table"),
+  values: byId("journey-values"),
   mark: (partition) => ring.mark(partition),
   colourOf: (name) => ring.colourOf(name),
 });
@@ -111,10 +107,10 @@ function showRabbit({ says, error }) {
 }
 
 async function look() {
-  const status = await getJson("/cluster");
+  const status = await request("/cluster");
   const at = performance.now();
   if (status.kv.says && status.kv.says.epoch !== epoch) {
-    ring.setRing(await getJson("/cluster/ring"));
+    ring.setRing(await request("/cluster/ring"));
     epoch = status.kv.says.epoch;
   }
   showKv(status.kv, at);
@@ -124,40 +120,24 @@ async function look() {
   setAttribute(view, "data-looked", Number(view.dataset.looked ?? 0) + 1);
 }
 
-const isShown = () => !document.hidden && location.hash.startsWith("#cluster");
-
 async function run() {
-  let pause = PERIOD_MS;
+  let waitMs = PERIOD_MS;
   for (;;) {
-    if (isShown()) {
+    if (isShown("cluster")) {
       try {
         await look();
         failures = 0;
-        pause = PERIOD_MS;
+        waitMs = PERIOD_MS;
       } catch (error) {
         failures += 1;
         // The switches work without a gateway.
         await chaos.update(!byId("chaos").hidden).catch(() => {});
         // After the death of a gateway, the next request reaches another one.
-        pause = failures < LATE_FAILURES ? PERIOD_MS / 4 : Math.min(pause * 2, BACKOFF_MAX_MS);
+        waitMs = failures < LATE_FAILURES ? PERIOD_MS / 4 : Math.min(waitMs * 2, BACKOFF_MAX_MS);
         if (failures >= LATE_FAILURES) setText(byId("cluster-error"), t("cluster.silent", { why: error.message }));
       }
     }
-    await new Promise((resolve) => {
-      const timer = setTimeout(resolve, pause);
-      addEventListener("hashchange", () => (clearTimeout(timer), resolve()), { once: true });
-    });
-  }
-}
-
-/// The address decides which view is visible, so that each can be linked to.
-function choose() {
-  const chosen = ["cluster", "webhooks", "workflows"].find((name) => location.hash.startsWith(`#${name}`)) ?? "live";
-  document.body.dataset.view = chosen;
-  for (const other of document.querySelectorAll(".page-view")) other.hidden = other.id !== `${chosen}-view`;
-  for (const link of document.querySelectorAll(".views a")) {
-    if (link.getAttribute("href") === `#${chosen}`) link.setAttribute("aria-current", "page");
-    else link.removeAttribute("aria-current");
+    await pause(waitMs);
   }
 }
 
@@ -167,6 +147,4 @@ onLanguage(() => {
   chaos.words();
   if (ring.ring) ring.setRing(ring.ring);
 });
-addEventListener("hashchange", choose);
-choose();
 run();

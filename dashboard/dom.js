@@ -1,4 +1,6 @@
-// Small helpers to build the cluster view. Data is inserted as text and attributes only, never as markup.
+// Small helpers to build the page. Data is inserted as text and attributes only, never as markup.
+
+import { statusName } from "/dashboard/i18n.js";
 
 const SVG = "http://www.w3.org/2000/svg";
 
@@ -17,6 +19,14 @@ export const el = (tag, attributes = {}, ...children) => fill(document.createEle
 /// The same for SVG.
 export const svg = (tag, attributes = {}, ...children) => fill(document.createElementNS(SVG, tag), attributes, children);
 
+export const byId = (id) => document.getElementById(id);
+
+export function button(attributes, onClick, ...children) {
+  const node = el("button", { type: "button", ...attributes }, ...children);
+  node.addEventListener("click", onClick);
+  return node;
+}
+
 /// Writes text only when it differs, so that selections and screen readers are not disturbed.
 export function setText(node, text) {
   const wanted = String(text);
@@ -26,6 +36,12 @@ export function setText(node, text) {
 /// Writes an attribute only when it differs.
 export function setAttribute(node, name, value) {
   if (node.getAttribute(name) !== String(value)) node.setAttribute(name, String(value));
+}
+
+/// Shows a status by its name and in its colour.
+export function setBadge(node, status) {
+  setText(node, statusName(status));
+  setAttribute(node, "data-tone", status);
 }
 
 /// Keeps one child per key in `parent`, in the order of `items`: `make(key)` creates it, `show(view, item)` updates it. Focus is kept.
@@ -71,12 +87,3 @@ export function fillTable(body, rows) {
     });
   });
 }
-
-const plain = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
-const fine = new Intl.NumberFormat("en", { maximumFractionDigits: 1, minimumFractionDigits: 1 });
-
-/// A formatted count; a dash when there is none.
-export const count = (value) => (Number.isFinite(value) ? plain.format(value) : "–");
-
-/// A formatted rate per second.
-export const rate = (value) => (Number.isFinite(value) ? `${fine.format(value)}/s` : "–");

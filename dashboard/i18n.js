@@ -1,10 +1,12 @@
 // The texts of the page, in English and Italian. The language is that of the browser, or the one chosen on the page.
 //
-// Markup refers to them with `data-i18n="key"` for the text and `data-i18n-label="key"` for the accessible label. Ids,
-// numbers with units and texts from the server are not translated.
+// Markup refers to them with `data-i18n="key"` for the text and `data-i18n-label="key"` for the accessible label. Ids
+// and the servers' error messages are not translated.
 
 const KEPT_AS = "dronedispatch-language";
 export const LANGUAGES = ["en", "it"];
+const LOCALES = ["en-GB", "it-IT"];
+const BUTTONS = document.querySelectorAll(".languages button");
 
 /** @type {Record<string, [string, string]>} */
 const WORDS = {
@@ -20,7 +22,7 @@ const WORDS = {
   "waiting": ["Waiting", "In attesa"],
   "flying": ["Flying", "In volo"],
   "delivered.count": ["Delivered", "Consegnati"],
-  "also": ["{failed} failed, {cancelled} cancelled", "{failed} falliti, {cancelled} annullati"],
+  "also": ["{failed}\u00a0failed, {cancelled}\u00a0cancelled", "{failed}\u00a0falliti, {cancelled}\u00a0annullati"],
   "link.connecting": ["connecting", "connessione"],
   "link.live": ["live", "in diretta"],
   "link.late": ["reconnecting", "riconnessione"],
@@ -56,15 +58,12 @@ const WORDS = {
   "leg.to_origin": ["on its way to pick up", "verso il ritiro"],
   "leg.to_destination": ["parcel on board", "pacco a bordo"],
   "orders": ["Orders", "Ordini"],
-  "orders.note": ["newest first", "dal più recente"],
   "orders.empty": ["No orders yet.", "Ancora nessun ordine."],
-  "orders.some": ["{shown} of {count}, newest first", "{shown} di {count}, dal più recente"],
   "fleet": ["Fleet", "Flotta"],
   "fleet.empty": ["No drones yet.", "Ancora nessun drone."],
-  "fleet.count": ["{count} drones", "{count} droni"],
-  "fleet.some": ["{shown} of {count} drones", "{shown} di {count} droni"],
-  "none.match": ["Nothing matches “{text}”.", "Niente corrisponde a “{text}”."],
-  "search": ["Filter by id, status, zone", "Filtra per id, stato, zona"],
+  "orders.search": ["Search the orders by id, reference, drone or zone", "Cerca gli ordini per id, riferimento, drone o zona"],
+  "fleet.search": ["Search the fleet by name, type, zone or order", "Cerca nella flotta per nome, tipo, zona o ordine"],
+  "docs": ["API docs", "Guida API"],
   "order": ["Order", "Ordine"],
   "status": ["Status", "Stato"],
   "weight": ["Weight", "Peso"],
@@ -86,16 +85,19 @@ const WORDS = {
   "detail.history": ["History", "Storia"],
   "detail.flown": ["Its orders", "I suoi ordini"],
   "detail.noOrders": ["None that is known here.", "Nessuno noto qui."],
-  "detail.unknown": ["This order is not known any more.", "Questo ordine non è più noto."],
-  "detail.arrives": ["Arrives in", "Arriva tra"],
-  "detail.pickup": ["Pick-up in", "Ritiro tra"],
+  "detail.unknown": ["There is no such order.", "Questo ordine non esiste."],
+  "detail.notYet": ["This order did not exist at that moment.", "In quel momento questo ordine non esisteva."],
+  "detail.noDrone": ["There is no such drone.", "Questo drone non esiste."],
+  "detail.reference": ["Reference", "Riferimento"],
+  "detail.in": ["in {age}", "tra {age}"],
+  "detail.arrives": ["Arrival", "Arrivo"],
+  "detail.pickup": ["Pick-up", "Ritiro"],
   "detail.waits": ["Waits for", "Attende"],
   "detail.reason": ["Reason", "Motivo"],
   "charge.title": ["Charge point, {zone}", "Punto di ricarica, {zone}"],
   "charge.here": ["Charging: {count}", "In carica: {count}"],
   "charge.waiting": ["Waiting for a slot: {count}", "In coda: {count}"],
   "charge.coming": ["On their way: {count}", "In arrivo: {count}"],
-  "detail.since": ["{age} ago", "{age} fa"],
   "detail.now": ["any moment", "a momenti"],
 };
 
@@ -105,7 +107,16 @@ let index = 0;
 /** The text with this key; `{name}` is replaced from `values`. */
 export function t(key, values = {}) {
   const words = WORDS[key]?.[index] ?? key;
-  return words.replace(/\{(\w+)\}/g, (_, name) => String(values[name] ?? ""));
+  return words.replace(/\{(\w+)\}/g, (_, name) => (typeof values[name] === "number" ? number(values[name]) : String(values[name] ?? "")));
+}
+
+const NUMBER_FORMATS = new Map(); // making one costs far more than using it
+
+/** A number in the language's form: with so many decimals, or else with up to three. */
+export function number(value, decimals) {
+  const key = `${index} ${decimals}`;
+  if (!NUMBER_FORMATS.has(key)) NUMBER_FORMATS.set(key, new Intl.NumberFormat(locale(), { minimumFractionDigits: decimals, maximumFractionDigits: decimals, signDisplay: "negative" }));
+  return NUMBER_FORMATS.get(key).format(value);
 }
 
 /** Whether there is a text with this key. */
@@ -123,11 +134,12 @@ export const typeName = (type) => (WORDS[`type.${type}`] ? t(`type.${type}`) : S
 
 /** @param {{name: string}} zone */
 export const zoneName = (zone) => {
-  const number = /^zone (\d+)$/.exec(zone.name)?.[1];
-  return number === undefined ? zone.name : t("zone.n", { n: number });
+  const n = /^zone (\d+)$/.exec(zone.name)?.[1];
+  return n === undefined ? zone.name : t("zone.n", { n });
 };
 
 export const language = () => LANGUAGES[index];
+export const locale = () => LOCALES[index];
 
 export function onLanguage(listener) {
   LANGUAGE_LISTENERS.push(listener);
@@ -137,6 +149,7 @@ export function setLanguage(name, keep = true) {
   index = Math.max(0, LANGUAGES.indexOf(name));
   if (keep) kept(() => localStorage.setItem(KEPT_AS, name));
   document.documentElement.lang = language();
+  for (const button of BUTTONS) button.ariaPressed = String(button.dataset.language === language());
   translate(document);
   for (const listener of LANGUAGE_LISTENERS) listener();
 }
@@ -162,4 +175,5 @@ function kept(act) {
   }
 }
 
+for (const button of BUTTONS) button.addEventListener("click", () => setLanguage(button.dataset.language));
 setLanguage(kept(() => localStorage.getItem(KEPT_AS)) ?? (navigator.language.toLowerCase().startsWith("it") ? "it" : "en"), false);

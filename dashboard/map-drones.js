@@ -1,11 +1,12 @@
 // Drones in full detail, for a few in view: battery, heading, a fading trail, the remaining way, the ETA and the name.
 
+import { minutes } from "/dashboard/format.js";
 import { SPRITE_PX } from "/dashboard/sprites.js";
 import { TRAIL } from "/dashboard/tracks.js";
 
 const LABELS_MAX = 40;
 const ETAS_MAX = 24;
-const NARROW_PX = 480;
+const SMALL_PX = 420;
 const TRAIL_BANDS = 5; // steps of a fading trail
 
 /** @typedef {import("/dashboard/map.js").LiveMap} LiveMap
@@ -78,15 +79,14 @@ function drawRemaining(context, map, visible) {
   context.setLineDash([]);
   context.globalAlpha = 1;
   const now = scene.now();
-  if ((flying.length > ETAS_MAX || camera.width < NARROW_PX) && camera.zoom < 2.5) return;
+  if ((flying.length > ETAS_MAX || Math.min(camera.width, camera.height) < SMALL_PX) && camera.zoom < 2.5) return;
   for (const { order } of flying) drawEta(context, map, order, now);
 }
 
 function drawEta(context, map, order, now) {
   if (!Number.isFinite(order.delivery_eta)) return;
-  const left = Math.max(0, Math.round(order.delivery_eta - now));
-  const words = `${Math.floor(left / 60)}:${String(left % 60).padStart(2, "0")}`;
-  text(context, map, words, map.camera.x(order.destination.lon) + 8, map.camera.y(order.destination.lat) + 4, map.colour.in_flight, 500);
+  const words = minutes(Math.max(0, Math.round(order.delivery_eta - now)));
+  text(context, map, words, map.camera.x(order.destination.lon) + 12, map.camera.y(order.destination.lat) + 4, map.colour.in_flight, 500);
 }
 
 /** A small arrow outside of the ring, in the direction of flight. */
@@ -94,7 +94,7 @@ function drawHeadings(context, { colour, scene: { tracks } }, visible) {
   context.fillStyle = colour.busy;
   context.beginPath();
   for (const { drone, slot, x, y } of visible) {
-    const heading = tracks.heading[slot];
+    const heading = tracks.heading(slot);
     if (drone.status !== "busy" || Number.isNaN(heading)) continue;
     const [sin, cos] = [Math.sin(heading), -Math.cos(heading)];
     context.moveTo(x + 20 * sin, y + 20 * cos);

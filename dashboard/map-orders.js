@@ -1,7 +1,10 @@
-// The layer of the map that changes a few times a second: charge points, waiting orders, and destinations of parcels.
+// The layer of the map that changes a few times a second: charge points, parked drones, orders, and the selected route.
+
+import { count } from "/dashboard/format.js";
 
 export const CHARGE_PX = 10; // radius of a charge point's symbol
 export const AT_CHARGE_DEG = 0.0006;
+const PIN_PX = 9;
 const LINES_MAX = 150; // more lines than this hide the city
 
 /** @typedef {import("/dashboard/map.js").LiveMap} LiveMap */
@@ -9,7 +12,32 @@ const LINES_MAX = 150; // more lines than this hide the city
 /** @param {CanvasRenderingContext2D} context @param {LiveMap} map */
 export function drawOrders(context, map) {
   if (map.zones) for (const point of chargePoints(map.zones, map.scene.drones)) drawCharge(context, map, point);
-  if (!map.showsOrders) return;
+  for (const crowd of map.crowds) drawLabel(context, map, map.camera.x(crowd.lon), map.camera.y(crowd.lat) - 27, [[`P ${count(crowd.count)}`, map.colour["map-label"]]]);
+  if (map.showsOrders) drawOpen(context, map);
+  drawRoute(context, map, map.draft ? [map.draft.origin, map.draft.destination] : map.selected.route);
+}
+
+/** The way of one order from A to B. A draft may lack either end. */
+function drawRoute(context, { camera, colour, font }, places) {
+  context.strokeStyle = colour.accent;
+  context.lineWidth = 2.5;
+  context.beginPath();
+  for (const place of places) if (place) context.lineTo(camera.x(place.lon), camera.y(place.lat));
+  context.stroke();
+  context.font = `700 11px ${font}`;
+  for (const [letter, place] of [["A", places[0]], ["B", places.at(-1)]]) {
+    if (!place) continue;
+    const [x, y] = [camera.x(place.lon), camera.y(place.lat)];
+    context.fillStyle = colour.accent;
+    context.beginPath();
+    context.arc(x, y, PIN_PX, 0, 2 * Math.PI);
+    context.fill();
+    context.fillStyle = colour["map-halo"];
+    context.fillText(letter, x - context.measureText(letter).width / 2, y + 4);
+  }
+}
+
+function drawOpen(context, map) {
   const { camera, colour, scene } = map;
   const visible = [];
   const { width, height } = camera;
@@ -22,7 +50,7 @@ export function drawOrders(context, map) {
     visible.push({ order, x, y, toX, toY });
   }
   const many = visible.length > LINES_MAX;
-  drawWays(context, map, visible, many);
+  if (!many) drawWays(context, map, visible);
   const size = many ? 2.5 : 4;
   for (const tone of many ? ["pending"] : ["pending", "in_flight"]) {
     const isPending = tone === "pending";
@@ -43,12 +71,12 @@ export function drawOrders(context, map) {
   }
 }
 
-/** Lines from origins to destinations: all of them while there are few, and always the selected one. */
-function drawWays(context, { colour, selected }, visible, many) {
-  const line = (dash, alpha, width, tone, chosen) => {
+/** Lines from origins to destinations. */
+function drawWays(context, { colour }, visible) {
+  const line = (dash, alpha, tone, chosen) => {
     context.setLineDash(dash);
     context.globalAlpha = alpha;
-    context.lineWidth = width;
+    context.lineWidth = 1;
     context.strokeStyle = colour[tone];
     context.beginPath();
     for (const way of visible) {
@@ -58,11 +86,8 @@ function drawWays(context, { colour, selected }, visible, many) {
     }
     context.stroke();
   };
-  if (!many) {
-    line([], 0.16, 1, "pending", (order) => order.status === "pending");
-    line([3, 5], 0.4, 1, "in_flight", (order) => order.status !== "pending" && order.leg !== "to_destination");
-  }
-  line([], 0.9, 2.5, "accent", (order) => order.id === selected.order);
+  line([], 0.16, "pending", (order) => order.status === "pending");
+  line([3, 5], 0.4, "in_flight", (order) => order.status !== "pending" && order.leg !== "to_destination");
   context.setLineDash([]);
   context.globalAlpha = 1;
 }
@@ -108,18 +133,22 @@ function drawCharge(context, { colour, camera, font, selected }, { zone, charge,
   context.fill();
   const parts = [[String(here.length), colour.charging], [`‖${waiting.length}`, colour.failed], [`+${coming.length}`, colour["map-label"]]];
   const said = parts.filter((_, index) => [here, waiting, coming][index].length || (index === 0 && waiting.length + coming.length));
-  if (!said.length) return;
+  if (said.length) drawLabel(context, { colour, font }, x, y + 12, said);
+}
+
+/** Words on a small plate. `x` is its middle, `top` its upper edge. @param {[string, string][]} said words and their colours */
+function drawLabel(context, { colour, font }, x, top, said) {
   context.font = `600 11px ${font}`;
   const widths = said.map(([words]) => context.measureText(words).width);
   const width = widths.reduce((sum, wide) => sum + wide + 4, 6);
   context.fillStyle = colour["map-halo"];
   context.beginPath();
-  context.roundRect(x - width / 2, y + 12, width, 15, 7);
+  context.roundRect(x - width / 2, top, width, 15, 7);
   context.fill();
   let left = x - width / 2 + 5;
   said.forEach(([words, tone], index) => {
     context.fillStyle = tone;
-    context.fillText(words, left, y + 23);
+    context.fillText(words, left, top + 11);
     left += widths[index] + 4;
   });
 }

@@ -4,11 +4,14 @@
 // Details depend on the number of drones in view. A few have their battery, heading and trail (map-drones.js). More
 // have a small picture and a short trail (swarm.js). Very many are tiny and have no trail.
 
-import { drawBase } from "/dashboard/basemap.js";
+import { drawBase, noFlyOf } from "/dashboard/basemap.js";
 import { Camera, handControl } from "/dashboard/camera.js";
-import { t, zoneName } from "/dashboard/i18n.js";
+import { byId } from "/dashboard/dom.js";
+import { onLanguage, t, zoneName } from "/dashboard/i18n.js";
 import { drawFew, drawSelected } from "/dashboard/map-drones.js";
-import { AT_CHARGE_DEG, CHARGE_PX, chargePoints, drawOrders } from "/dashboard/map-orders.js";
+import { CHARGE_PX, chargePoints, drawOrders } from "/dashboard/map-orders.js";
+import { park } from "/dashboard/map-parking.js";
+import { cached, orderPath } from "/dashboard/request.js";
 import { smallCode, smallPictures, SPRITE_PX, Sprites } from "/dashboard/sprites.js";
 import { STRIDE } from "/dashboard/swarm-pixels.js";
 import { Swarm } from "/dashboard/swarm.js";
@@ -28,22 +31,21 @@ const ORDERS_EVERY_MS = 250;
 const LIST_EVERY_MS = 250;
 const ARRANGE_EVERY_MS = 500;
 const PICK_PX = 18;
-const RING_GROUP_MAX = 16; // up to this many drones form a ring around a place; more form a spiral
-const SPIRAL_MAX_PX = 54;
-const SIGN_PX = 36;
+const USUAL_FONT_PX = 16;
 const FOLLOW_PART = 0.12; // of the way per frame
 
-/** The part of the store that the map shows; playback has the same shape. @typedef {object} Scene
- * @property {Map<string, any>} drones @property {Map<string, any>} open @property {import("/dashboard/tracks.js").Tracks} tracks
- * @property {number} changes @property {number} orderChanges @property {() => number} now */
+/** What the map shows: the present or the past. @typedef {import("/dashboard/store.js").Store|import("/dashboard/past.js").Past} Scene */
 
 export class LiveMap {
-  /** @param {{base: HTMLCanvasElement, orders: HTMLCanvasElement, drones: HTMLCanvasElement}} layers
-   *  @param {HTMLCanvasElement} swarm the layer of many drones, between orders and drones
-   *  @param {(what: {drone?: string, order?: string, charge?: string}) => void} pick */
-  constructor(layers, swarm, pick) {
+  /** @param {Scene} scene @param {object} options
+   *  @param {(what: {drone?: string, order?: string, charge?: string}) => void} [options.pick] the user has chosen something
+   *  @param {(place: {lat: number, lon: number}) => void} [options.mark] the user has clicked a place for a new order
+   *  @param {boolean} [options.showsFleet] false leaves out zones and charge points, which mean nothing to a customer */
+  constructor(scene, { pick = () => {}, mark, showsFleet = true }) {
+    const layers = { base: byId("map-base"), orders: byId("map-orders"), drones: byId("map") };
     this.layers = layers;
-    this.swarmCanvas = swarm;
+    this.showsFleet = showsFleet;
+    this.swarmCanvas = byId("map-swarm"); // the layer of many drones; it lies below the signs, which they would hide
     /** @type {Swarm|null} */
     this.swarm = null; // created when first needed
     this.pictures = ""; // level and scale of the swarm's current pictures
@@ -53,9 +55,11 @@ export class LiveMap {
     this.camera = new Camera();
     this.tiles = new Tiles(() => { this.drawnVersion = -1; });
     this.zones = null;
-    /** @type {Scene|null} */
-    this.scene = null;
-    this.selected = { drone: null, order: null, charge: null };
+    this.scene = scene;
+    this.selected = { first: null, order: null, drone: null, charge: null, route: [] };
+    this.viewBefore = null; // the view before the map moved to a selection
+    this.draft = null;
+    this.crowds = [];
     this.follows = false;
     this.shows = () => true; // which drones
     this.showsOrders = true;
@@ -67,11 +71,12 @@ export class LiveMap {
     this.isDirty = true;
     this.readColours();
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.readColours());
+    onLanguage(() => this.redraw());
     new ResizeObserver(() => this.resize()).observe(layers.drones);
     this.resize();
     handControl(layers.drones, this.camera, {
-      onClick: (x, y) => this.pick(this.at(x, y)),
-      onHand: () => { this.follows = false; },
+      onClick: (x, y) => (this.draft ? mark(this.camera.placeAt(x, y)) : this.pick(this.at(x, y))),
+      onHand: () => this.release(),
       onStep: (by) => this.step(by),
       onCharge: () => this.stepCharge(),
     });
@@ -91,37 +96,89 @@ export class LiveMap {
     this.drawnVersion = -1;
     this.ordersDrawn.at = -Infinity;
     this.ordersDrawn.version = -1;
-    this.listed = -Infinity;
+    this.arranged = this.listed = -Infinity;
     this.isDirty = true;
   }
 
+  /** Takes the answer of GET /zones, once there is one. */
   setZones(zones) {
-    this.zones = zones;
+    if (this.zones || !zones) return;
+    this.zones = this.showsFleet ? zones : { ...zones, zones: [] };
     this.camera.setBounds(zones.bounds);
     this.redraw();
   }
 
   setScene(scene) {
     this.scene = scene;
-    this.arranged = -Infinity;
     this.redraw();
   }
 
-  select(selected) {
+  /** Shows the places of an order that is being written; null when there is none. */
+  setDraft(draft) {
+    this.draft = draft;
+    this.layers.drones.classList.toggle("marking", draft !== null);
+    this.avoidCards();
+    this.redraw();
+  }
+
+  /** @param {{first: "order"|"drone"|"charge"|null, order: string|null, drone: string|null, charge: string|null}} chosen */
+  select(chosen) {
+    const order = chosen.order && this.scene.order(chosen.order);
+    const detour = order && noFlyOf(this.zones).length ? cached(`${orderPath(order.id)}/route`) : null;
+    const selected = { ...chosen, route: order && detour !== undefined ? (detour?.points ?? [order.origin, order.destination]) : [] };
+    if (JSON.stringify(selected) === JSON.stringify(this.selected)) return;
     this.selected = selected;
-    this.listed = -Infinity; // the selection is shown, whatever the filters say
-    this.ordersDrawn.version = -1;
-    this.isDirty = true;
+    this.redraw();
+  }
+
+  /** Keeps the view clear of a card that lies over the map. On a narrow screen, cards are below it. */
+  avoidCards() {
+    const card = document.querySelector(".detail:not([hidden])")?.getBoundingClientRect();
+    const box = card && this.layers.drones.getBoundingClientRect();
+    const covered = card && card.top < box.bottom - 1 ? (box.right - card.left) / this.unit : 0;
+    if (covered !== this.camera.covered) this.camera.set({ covered });
+  }
+
+  /** Moves to what is selected, or back when nothing is. Returns false while its place is not known. */
+  showSelected() {
+    const { camera, selected: { first, drone, charge, route } } = this;
+    this.follows = first === "drone";
+    if (!first) {
+      if (this.viewBefore) camera.set(this.viewBefore);
+      this.viewBefore = null;
+      return true;
+    }
+    const places = [...(first === "order" ? route : []), this.scene.drones.get(drone)?.pos, this.zones?.zones.find(({ name }) => name === charge)?.charge].filter(Boolean);
+    if (!this.zones || !places.length || (first === "order" && !route.length) || camera.width === 1) return false;
+    this.viewBefore ??= { lat: camera.lat, lon: camera.lon, zoom: camera.zoom };
+    camera.frame(places);
+    return true;
+  }
+
+  /** Keeps the selected drone in the middle, or stops that. */
+  follow(follows) {
+    this.follows = follows;
+    const place = this.scene.drones.get(this.selected.drone)?.pos;
+    if (follows && place) this.camera.frame([place]);
+  }
+
+  /** The user has moved the map, so it stays there. */
+  release() {
+    this.follows = false;
+    this.viewBefore = null;
   }
 
   resize() {
     const box = this.layers.drones.getBoundingClientRect();
-    this.scale = Math.min(window.devicePixelRatio || 1, 3);
+    // Signs and names grow with the page's text.
+    this.unit = parseFloat(getComputedStyle(document.documentElement).fontSize) / USUAL_FONT_PX;
+    const [width, height] = [box.width / this.unit, box.height / this.unit];
+    this.scale = Math.min(window.devicePixelRatio || 1, 3) * this.unit;
     for (const canvas of Object.values(this.layers)) {
-      canvas.width = Math.max(1, Math.round(box.width * this.scale));
-      canvas.height = Math.max(1, Math.round(box.height * this.scale));
+      canvas.width = Math.max(1, Math.round(width * this.scale));
+      canvas.height = Math.max(1, Math.round(height * this.scale));
     }
-    this.camera.setSize(Math.max(1, box.width), Math.max(1, box.height));
+    this.camera.setSize(Math.max(1, width), Math.max(1, height));
     this.swarm?.resize(this.camera.width, this.camera.height, this.scale);
     this.sprites = new Sprites(this.colour, this.scale);
     this.redraw();
@@ -130,8 +187,16 @@ export class LiveMap {
   /** One frame; `nowMs` is the time of requestAnimationFrame. */
   frame(nowMs) {
     const { scene, camera } = this;
-    if (!scene) return;
-    const moved = scene.tracks.advance(scene.now());
+    const moved = scene.advance();
+    if (this.slots.length < scene.tracks.capacity) {
+      this.hold(scene.tracks.capacity);
+      this.redraw();
+    }
+    if (nowMs - this.arranged > ARRANGE_EVERY_MS) {
+      this.crowds = park(this);
+      this.arranged = nowMs;
+      this.ordersDrawn.changes = -1; // that layer has the numbers of crowds and charge points
+    }
     if (this.follows) this.followOn();
     const viewChanged = camera.version !== this.drawnVersion;
     if (viewChanged) {
@@ -145,10 +210,6 @@ export class LiveMap {
       drawOrders(this.begin("orders"), this);
       Object.assign(orders, { at: nowMs, version: camera.version, changes: scene.orderChanges });
       this.isDirty = true;
-    }
-    if (nowMs - this.arranged > ARRANGE_EVERY_MS) {
-      this.arrange();
-      this.arranged = nowMs;
     }
     if (nowMs - this.listed > LIST_EVERY_MS) {
       this.list();
@@ -178,7 +239,6 @@ export class LiveMap {
   /** Lists the shown drones. Flying ones come last, so that they are on top. */
   list() {
     const { tracks, drones } = this.scene;
-    if (this.slots.length < tracks.capacity) this.hold(tracks.capacity);
     let count = 0;
     for (const flies of [false, true]) {
       for (const [id, slot] of tracks.slots) {
@@ -205,50 +265,7 @@ export class LiveMap {
 
   followOn() {
     const slot = this.scene.tracks.slots.get(this.selected.drone);
-    const order = this.scene.open.get(this.selected.order);
     if (slot !== undefined) this.camera.approach(this.scene.tracks.lat[slot], this.scene.tracks.lon[slot], FOLLOW_PART);
-    else if (order) this.camera.approach(order.origin.lat, order.origin.lon, FOLLOW_PART);
-  }
-
-  /** Arranges drones at the same place around it, so that each is visible. */
-  arrange() {
-    const { tracks, drones } = this.scene;
-    if (this.offsets.length < tracks.capacity * 2) this.hold(tracks.capacity);
-    this.offsets.fill(0);
-    const groups = new Map();
-    for (const [id, slot] of tracks.slots) {
-      const drone = drones.get(id);
-      if (!drone || drone.status === "busy" || !this.shows(drone)) continue;
-      const key = Math.round(tracks.lat[slot] / AT_CHARGE_DEG) * 1e6 + Math.round(tracks.lon[slot] / AT_CHARGE_DEG);
-      const group = groups.get(key);
-      if (group) group.push(slot);
-      else groups.set(key, [slot]);
-    }
-    for (const group of groups.values()) {
-      if (group.length > 1 || this.isCharge(group[0])) group.sort((a, b) => a - b).forEach((slot, index) => this.offset(slot, index, group.length));
-    }
-  }
-
-  isCharge(slot) {
-    const { tracks } = this.scene;
-    const near = (a, b) => Math.abs(a - b) < AT_CHARGE_DEG;
-    return this.zones?.zones.some(({ charge }) => near(charge.lat, tracks.lat[slot]) && near(charge.lon, tracks.lon[slot])) ?? false;
-  }
-
-  offset(slot, index, count) {
-    let radius;
-    let angle;
-    if (count <= RING_GROUP_MAX) {
-      radius = Math.max(SIGN_PX, (count * (SPRITE_PX - 3)) / (2 * Math.PI));
-      angle = (index / count) * 2 * Math.PI - Math.PI / 2;
-    } else {
-      // A sunflower spiral with the golden angle. The middle stays free for the charge point's symbol and numbers.
-      const step = Math.min(8, SPIRAL_MAX_PX / Math.sqrt(count));
-      radius = Math.hypot(SIGN_PX, step * Math.sqrt(index));
-      angle = index * 2.39996;
-    }
-    this.offsets[slot * 2] = radius * Math.cos(angle);
-    this.offsets[slot * 2 + 1] = radius * Math.sin(angle);
   }
 
   /** Finds the drones in view. Returns their number. */
@@ -349,7 +366,7 @@ export class LiveMap {
     }
     if (best.drone) return { drone: best.drone };
     if (!this.showsOrders) return {};
-    for (const order of this.scene?.open.values() ?? []) {
+    for (const order of this.scene.open.values()) {
       for (const point of [order.origin, order.destination]) {
         const far = Math.hypot(this.camera.x(point.lon) - x, this.camera.y(point.lat) - y);
         if (far < best.far) best = { far, order: order.id };
@@ -360,7 +377,7 @@ export class LiveMap {
 
   /** Selects the next or previous one of the shown drones. */
   step(by) {
-    const ids = [...(this.scene?.drones.values() ?? [])].filter(this.shows).map((drone) => drone.id);
+    const ids = [...this.scene.drones.values()].filter(this.shows).map((drone) => drone.id);
     ids.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
     if (!ids.length) return;
     const place = ids.indexOf(this.selected.drone);
@@ -376,13 +393,13 @@ export class LiveMap {
 
   /** The charge point with this name and its drones, see chargePoints; undefined when there is none. */
   chargePoint(name) {
-    return this.zones && this.scene ? chargePoints(this.zones, this.scene.drones).find(({ zone }) => zone.name === name) : undefined;
+    return this.zones ? chargePoints(this.zones, this.scene.drones).find(({ zone }) => zone.name === name) : undefined;
   }
 
   /** Describes the map for screen readers. */
   describe() {
-    const drones = this.scene ? [...this.scene.drones.values()] : [];
+    const drones = [...this.scene.drones.values()];
     const flying = drones.filter((drone) => drone.status === "busy").length;
-    return t("map.label", { drones: drones.length, flying, orders: this.scene?.open.size ?? 0 });
+    return t("map.label", { drones: drones.length, flying, orders: this.scene.open.size });
   }
 }

@@ -1,5 +1,8 @@
 // A small plot of one hour: one or two lines, and a target.
 
+import { amount } from "/dashboard/format.js";
+import { number } from "/dashboard/i18n.js";
+
 const SVG = "http://www.w3.org/2000/svg";
 const WIDE = 240;
 const HIGH = 72;
@@ -57,7 +60,7 @@ export class Plot {
     series.forEach((values, index) => this.lines[index].setAttribute("d", this.way(values, y)));
     this.area.setAttribute("d", this.way(series[0], y, true));
     if (this.limit) for (const end of ["y1", "y2"]) this.limit.setAttribute(end, y(this.target));
-    this.top.textContent = `${top}${this.unit}`;
+    this.top.textContent = `${number(top)}${this.unit}`;
     this.say();
   }
 
@@ -87,7 +90,7 @@ export class Plot {
     if (!this.series) return;
     const of = (values) => {
       const value = this.pointed === null ? values.findLast((one) => one !== null) : values[this.pointed];
-      return value === null || value === undefined ? "–" : `${value < 10 && this.unit ? value.toFixed(1) : Math.round(value)}${this.unit}`;
+      return amount(value, this.unit, value < 10 && this.unit ? 1 : 0);
     };
     const text = this.series.map(of).join(" / ");
     this.value.textContent = text;

@@ -1,8 +1,9 @@
 // The service level objectives at the top, and the plots of the last hour below the map.
 
-import { addWords, onLanguage, t, translate } from "/dashboard/i18n.js";
+import { addWords, number, onLanguage, t, translate } from "/dashboard/i18n.js";
 import { percentile } from "/dashboard/history.js";
-import { make } from "/dashboard/panel.js";
+import { el, setText } from "/dashboard/dom.js";
+import { amount } from "/dashboard/format.js";
 import { Plot } from "/dashboard/plot.js";
 import { Answers, budget, judge, TARGETS } from "/dashboard/slo.js";
 
@@ -38,8 +39,10 @@ addWords({
   "history.now": ["now", "ora"],
 });
 
-const seconds = (value) => (Number.isFinite(value) ? `${value < 10 ? value.toFixed(1) : Math.round(value)} s` : "–");
-const millis = (value) => (Number.isFinite(value) ? `${Math.round(value)} ms` : "–");
+const PLOTS_EVERY_SEC = 5; // they have a point for each minute
+
+const seconds = (value) => amount(value, " s", value < 10 ? 1 : 0);
+const millis = (value) => amount(value, " ms");
 
 export class Promises {
   /** @param {HTMLElement} strip @param {HTMLElement} plots @param {import("/dashboard/history.js").History} history */
@@ -60,22 +63,22 @@ export class Promises {
   }
 
   tile(strip, name) {
-    const node = make("dl", "tile slo");
+    const node = el("dl", { class: "tile slo" });
     node.dataset.testid = `slo-${name}`;
-    const term = make("dt");
-    const label = make("span");
-    const ask = make("button", "ask");
-    const help = make("dd", "slo-help");
+    const term = el("dt");
+    const label = el("span");
+    const ask = el("button", { class: "ask" });
+    const help = el("dd", { class: "slo-help" });
     Object.assign(ask, { type: "button", textContent: "?", popoverTargetElement: help });
     help.popover = "auto";
-    const helpWords = make("p");
-    const figures = make("p", "muted");
+    const helpWords = el("p");
+    const figures = el("p", { class: "muted" });
     help.append(helpWords, figures);
     term.append(label, ask);
-    const value = make("dd", "slo-value");
-    const more = make("dd", "also muted");
-    const bar = make("dd", "slo-bar");
-    const fill = make("span");
+    const value = el("dd", { class: "slo-value" });
+    const more = el("dd", { class: "also muted" });
+    const bar = el("dd", { class: "slo-bar" });
+    const fill = el("span");
     bar.append(fill);
     bar.setAttribute("aria-hidden", "true"); // the text beside it says the same
     node.append(term, value, more, bar, help);
@@ -84,13 +87,13 @@ export class Promises {
   }
 
   plot(root, name, lines, unit, target, series) {
-    const figure = make("figure", "plot");
+    const figure = el("figure", { class: "plot" });
     figure.dataset.testid = `plot-${name}`;
-    const caption = make("figcaption");
-    const box = make("div", "plot-box");
-    const axis = make("div", "plot-axis muted");
+    const caption = el("figcaption");
+    const box = el("div", { class: "plot-box" });
+    const axis = el("div", { class: "plot-axis muted" });
     for (const key of ["history.ago", "history.half", "history.now"]) {
-      const mark = make("span");
+      const mark = el("span");
       mark.dataset.i18n = key;
       axis.append(mark);
     }
@@ -105,6 +108,7 @@ export class Promises {
   }
 
   words() {
+    this.plottedAt = -Infinity;
     for (const { name, label, ask, helpWords } of [...this.tiles, this.gap]) {
       const target = TARGETS[name];
       label.textContent = this.nameOf(name);
@@ -128,6 +132,8 @@ export class Promises {
   show(now) {
     for (const tile of this.tiles) this.showTile(tile);
     this.showGap();
+    if (Math.abs(now - this.plottedAt) < PLOTS_EVERY_SEC) return;
+    this.plottedAt = now;
     const bins = this.history.bins(now);
     for (const { name, plot, series } of this.plots) plot.show(series.map((key) => bins[key]), t(`history.${name}`));
   }
@@ -137,8 +143,8 @@ export class Promises {
     const { node, value, more } = this.gap;
     const { gap = null, count = 0, mean_sec: mean, lower_bound_sec: bound } = this.latency?.bound ?? {};
     const known = count > 0 ? t("slo.gapOf", { mean: seconds(mean), bound: seconds(bound), count }) : t("slo.unknown");
-    value.textContent = gap === null ? "–" : `+${Math.round(gap * 100)} %`;
-    more.textContent = gap === null && count > 0 && mean < bound ? t("slo.gapSpeed") : known;
+    setText(value, gap === null ? "–" : `+${amount(gap * 100, " %")}`);
+    setText(more, gap === null && count > 0 && mean < bound ? t("slo.gapSpeed") : known);
     node.dataset.gap = gap ?? "";
   }
 
@@ -164,10 +170,10 @@ export class Promises {
       ? [0.5, 0.95, 0.99].map((share) => millis(percentile(own, share) ?? NaN))
       : [figures?.p50_sec, figures?.p95_sec, figures?.p99_sec].map((one) => seconds(one ?? NaN));
     const left = Math.round(Math.max(-9.99, sum.left) * 100);
-    value.textContent = p95;
-    more.textContent = `p95 · p50 ${p50} · p99 ${p99} · ${sum.verdict === "unknown" ? t("slo.unknown") : `${t(`slo.${sum.verdict}`)}, ${t("slo.left", { left })}`}`;
+    setText(value, p95);
+    setText(more, `p95 · p50 ${p50} · p99 ${p99} · ${sum.verdict === "unknown" ? t("slo.unknown") : `${t(`slo.${sum.verdict}`)}, ${t("slo.left", { left })}`}`);
     node.dataset.verdict = sum.verdict;
-    inHelp.textContent = t("slo.budget", { left, long: sum.long.toFixed(1), short: sum.short.toFixed(1) });
+    setText(inHelp, t("slo.budget", { left, long: number(sum.long, 1), short: number(sum.short, 1) }));
     fill.style.width = `${sum.verdict === "unknown" ? 0 : Math.max(0, Math.min(100, left))}%`;
   }
 }

@@ -1,13 +1,15 @@
 // Pictures of drones, drawn once and then copied. The shape is the drone's type, the colour its status, and the ring
 // its battery. No information depends on colour alone.
 
+import { DRONE_STATUSES } from "/dashboard/store.js";
+
 export const SPRITE_PX = 34;
 const SHAPE_PX = 6.5;
 const RING_PX = 11;
 const LOW_BATTERY_PCT = 30;
 const BATTERY_STEPS = 20;
 const CORNERS = { light: 3, medium: 4, heavy: 6 };
-const STATUSES = ["idle", "busy", "charging", "retiring", "inactive", "lost", ""]; // the last one stands for unknown ones
+const STATUSES = [...DRONE_STATUSES, ""]; // the last one stands for unknown ones
 const TYPES = [...Object.keys(CORNERS), ""];
 
 function shape(context, type, x, y, radius) {
@@ -80,14 +82,14 @@ function blank(wide, scale) {
   return picture;
 }
 
-/** Small pictures without battery: each type in each status, in the order of smallCode. */
+/** Small pictures without battery: each type in each status, in the order of smallCode. Busy and lost drones are larger. */
 export function smallPictures(colour, wide, scale) {
   return TYPES.flatMap((type) => STATUSES.map((status) => {
     const picture = blank(wide, scale);
     const context = picture.getContext("2d");
     context.lineWidth = wide / 7;
     context.strokeStyle = colour["map-halo"];
-    shape(context, type, wide / 2, wide / 2, wide / 3);
+    shape(context, type, wide / 2, wide / 2, status === "busy" || status === "lost" ? wide / 3 : wide / 5);
     context.stroke();
     context.fillStyle = colour[status] || colour.muted;
     context.fill();

@@ -1,5 +1,6 @@
 // The page's data: drones and deliveries from the stream.
 
+import { cached, orderPath } from "/dashboard/request.js";
 import { ServerClock, Tracks } from "/dashboard/tracks.js";
 
 /**
@@ -14,6 +15,9 @@ import { ServerClock, Tracks } from "/dashboard/tracks.js";
  */
 
 export const OPEN = new Set(["pending", "assigned", "in_flight"]);
+export const ORDER_STATUSES = [...OPEN, "delivered", "cancelled", "failed"];
+export const DRONE_STATUSES = ["idle", "busy", "charging", "retiring", "inactive", "lost"];
+const BEHIND_MAX_MS = 10_000; // a smaller count of delivered orders is accepted after this long
 const ENDED_MAX = 3000; // most ended orders kept; the oldest are dropped
 
 export class Store {
@@ -28,7 +32,9 @@ export class Store {
     this.clock = new ServerClock();
     this.whole = false;
     this.at = 0; // time of the newest event, Unix seconds
-    this.changes = 0; // number of changes, for parts of the page that poll
+    this.isLive = true;
+    this.counts = null; // of all deliveries, by status
+    this.countedMs = 0;
     this.orderChanges = 0;
     /** @type {((order: Order) => void)[]} */
     this.orderListeners = [];
@@ -38,7 +44,6 @@ export class Store {
   apply(kind, data) {
     this.clock.note(data.at);
     this.at = data.at;
-    this.changes += 1;
     if (kind === "snapshot") this.begin(data);
     else if (kind === "drones") for (const patch of data.items) this.patchDrone(patch, data.at);
     else for (const order of data.items) this.putOrder(order);
@@ -48,7 +53,10 @@ export class Store {
   begin({ at, drones, deliveries }) {
     const known = new Set(drones.map((drone) => drone.id));
     for (const id of [...this.drones.keys()]) if (!known.has(id)) this.removeDrone(id);
-    for (const drone of drones) this.putDrone(drone, at);
+    for (const drone of drones) {
+      this.drones.set(drone.id, drone);
+      this.track(drone, at);
+    }
     this.orders.clear();
     this.open.clear();
     for (const order of deliveries) this.putOrder(order);
@@ -60,16 +68,14 @@ export class Store {
       this.removeDrone(patch.id);
       return;
     }
-    const drone = Object.assign(this.drones.get(patch.id) ?? {}, patch);
-    this.putDrone(drone, "pos" in patch ? at : null);
+    const drone = this.drones.get(patch.id);
+    if (drone) Object.assign(drone, patch);
+    else this.drones.set(patch.id, patch);
+    this.track(patch, at);
   }
 
-  putDrone(drone, at) {
-    const { id, pos } = drone;
-    this.drones.set(id, drone);
-    if (pos && Number.isFinite(pos.lat) && Number.isFinite(pos.lon) && (at !== null || !this.tracks.slots.has(id))) {
-      this.tracks.put(id, pos.lat, pos.lon, at ?? this.at);
-    }
+  track({ id, pos }, at) {
+    if (pos && Number.isFinite(pos.lat) && Number.isFinite(pos.lon)) this.tracks.put(id, pos.lat, pos.lon, at);
   }
 
   removeDrone(id) {
@@ -100,11 +106,30 @@ export class Store {
     return this.whole ? { at: this.at, drones: [...this.drones.values()], deliveries: [...this.orders.values()] } : null;
   }
 
-  /** How many drones are in each state. */
-  byStatus() {
-    const counts = {};
-    for (const { status } of this.drones.values()) counts[status] = (counts[status] ?? 0) + 1;
-    return counts;
+  /** Takes the counts of deliveries from an answer of GET /stats. */
+  noteCounts(counts) {
+    // The answers come from several gateways, each up to half a second behind. So a smaller count of delivered orders is
+    // ignored at first. If it persists, it is real: another system at this address, or deleted data.
+    const isBehind = counts.delivered < this.counts?.delivered && performance.now() - this.countedMs < BEHIND_MAX_MS;
+    if (!isBehind) this.countedMs = performance.now();
+    this.counts = isBehind ? { ...counts, delivered: this.counts.delivered } : counts;
+  }
+
+  /** The server's time, Unix seconds. */
+  now() {
+    return this.clock.now();
+  }
+
+  /** Moves every drone on. Returns whether one has moved. */
+  advance() {
+    return this.tracks.advance(this.now());
+  }
+
+  /** An order, however old: undefined while it is fetched, null when there is none. */
+  order(id) {
+    const order = this.orders.get(id) ?? (this.whole ? cached(orderPath(id)) : undefined);
+    // An id such as "." leads to another answer than an order.
+    return order && !order.origin ? null : order;
   }
 
   /** Whether a drone should be moving. */

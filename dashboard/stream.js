@@ -7,6 +7,8 @@
 // After a disconnect it reconnects by itself: at once, and then with growing pauses up to RETRY_MAX_MS. It resumes
 // after the last event if the gateway still has the following ones, and gets a snapshot otherwise.
 
+import { inTurn } from "/dashboard/turns.js";
+
 /**
  * @typedef {"snapshot"|"drones"|"deliveries"|"cluster"} Kind
  * @typedef {"connecting"|"live"|"broken"} Link
@@ -19,7 +21,7 @@
  */
 
 const LOCK = "dronedispatch-events";
-const CHANNEL = "dronedispatch-events-1";
+const CHANNEL = "dronedispatch-events-2";
 const KINDS = ["snapshot", "drones", "deliveries", "cluster"];
 
 const RETRY_MIN_MS = 150;
@@ -39,7 +41,7 @@ const LEADER_SILENT_MS = 4000; // after this silence, the leader counts as froze
 class Source {
   /** @param {string|null} after id of the last event known
    *  @param {Listener} listener
-   *  @param {(kind: Kind, id: string, data: any) => void} pass */
+   *  @param {(kind: Kind, id: string, json: string) => void} pass */
   constructor(after, listener, pass) {
     this.after = after;
     this.listener = listener;
@@ -68,9 +70,8 @@ class Source {
         if (events !== this.events) return;
         this.sinceMs = performance.now();
         this.quiet = SILENCE_MAX_MS;
-        this.isUp();
         this.after = event.lastEventId;
-        this.pass(/** @type {Kind} */ (kind), event.lastEventId, JSON.parse(event.data));
+        this.pass(/** @type {Kind} */ (kind), event.lastEventId, event.data);
       });
     }
   }
@@ -162,22 +163,30 @@ export class Stream {
     if (this.leads) return;
     this.leads = true;
     clearInterval(this.guard);
-    this.followedMs = performance.now(); // other tabs may not know of the new leader yet
+    // After a take-over, other tabs may not know of the new leader yet. A tab without data says hello when it needs some.
+    this.followedMs = this.whole ? performance.now() : -Infinity;
     this.stats = new StatsAsker((stats) => {
       this.listener.onStats(stats);
       this.say({ kind: "stats", stats });
     });
     this.source = new Source(
       this.whole ? this.lastId : null,
-      { ...this.listener, onLink: (link) => this.setLink(link) },
-      (kind, id, data) => {
-        this.take(kind, id, data);
-        this.stats.hasFollowers = performance.now() - this.followedMs < FOLLOWER_SILENT_MS;
-        if (this.stats.hasFollowers) this.say({ kind: "event", event: kind, id, data });
-        this.stats.mayAsk();
-      },
+      { ...this.listener, onLink: (link) => inTurn(() => this.setLink(link)) },
+      (kind, id, json) => this.receive(kind, id, json),
     );
     setInterval(() => this.say({ kind: "beat", link: this.link }), BEAT_EVERY_MS);
+  }
+
+  /** Handles an event of this tab's own connection. Parsing and applying a large one take a frame each. */
+  receive(kind, id, json) {
+    let data;
+    inTurn(() => { data = JSON.parse(json); });
+    inTurn(() => {
+      this.take(kind, id, data);
+      this.stats.hasFollowers = performance.now() - this.followedMs < FOLLOWER_SILENT_MS;
+      if (this.stats.hasFollowers) this.say({ kind: "event", event: kind, id, json }); // text is much cheaper to send than objects
+      this.stats.mayAsk();
+    });
   }
 
   /** @param {Link} link */
@@ -211,7 +220,7 @@ export class Stream {
   follow(message) {
     if (message.kind === "hello" || message.kind === "here") return;
     this.heardMs = performance.now();
-    if (message.kind === "event") this.take(message.event, message.id, message.data);
+    if (message.kind === "event") this.take(message.event, message.id, JSON.parse(message.json));
     else if (message.kind === "stats") this.listener.onStats(message.stats);
     else if (message.kind === "state" && message.to === this.me && !this.whole) this.take("snapshot", message.id, message.snapshot);
     if (message.kind === "beat") this.channel.postMessage({ kind: this.whole ? "here" : "hello", from: this.me });

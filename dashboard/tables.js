@@ -1,165 +1,76 @@
-// The two tables. Rows are kept by id, and only changes are written, so that focus, selection and scrolling are kept.
-// Data is inserted as text and attributes only, never as markup.
+// The columns of the two tables: orders and fleet.
 
+import { setAttribute, setBadge, setText } from "/dashboard/dom.js";
+import { age, amount, shortId, weight, zone } from "/dashboard/format.js";
 import { statusName, t, typeName } from "/dashboard/i18n.js";
+import { DRONE_STATUSES, ORDER_STATUSES } from "/dashboard/store.js";
 
 const LOW_PCT = 30;
 const HIGH_PCT = 60;
 
-/// The end of an id. The beginning of a UUIDv7 is its time, which is the same for all orders of a minute.
-export const shortId = (id) => String(id).slice(-6);
+const shortZone = (name) => (name ? String(name).replace("zone ", "z") : t("outside"));
+const isoTime = (seconds) => (Number.isFinite(seconds) ? new Date(seconds * 1000).toJSON() : null);
+/** Puts short names first, so that `drone-2` is sorted before `drone-10`. A collator is too slow for thousands of them. */
+const byLength = (name) => String.fromCharCode(name.length) + name;
 
-export function age(seconds) {
-  if (!Number.isFinite(seconds)) return "–";
-  const s = Math.max(0, Math.round(seconds));
-  if (s < 60) return `${s} s`;
-  if (s < 3600) return `${Math.floor(s / 60)} min`;
-  if (s < 86_400) return `${Math.floor(s / 3600)} h`;
-  return `${Math.floor(s / 86_400)} d`;
+const textColumn = (name, text, more = {}) => ({ name, value: text, show: (node, record, now) => setText(node, text(record, now)), ...more });
+const statusColumn = { name: "status", look: "badge", value: ({ status }) => statusName(status), show: (node, { status }) => setBadge(node, status) };
+
+function idColumn(name, look, text, value) {
+  const show = (node, { id }) => {
+    setText(node, text(id));
+    setAttribute(node, "title", id);
+    setAttribute(node, "aria-label", t(`show.${name}`, { id }));
+  };
+  return { name, look, value: ({ id }) => value(id), show };
 }
 
-const setText = (node, text) => {
-  if (node.textContent !== text) node.textContent = text;
+// Not a <meter>: dozens of them cost more to paint than the rest of the page, because each has boxes and clips inside.
+function showBattery(node, { battery }) {
+  const text = amount(battery, " %");
+  if (node.textContent === text) return;
+  node.textContent = text;
+  node.dataset.level = battery <= LOW_PCT ? "low" : battery < HIGH_PCT ? "middle" : "high";
+  node.style.setProperty("--full", `${Math.round(battery)}%`);
+}
+
+/** @type {import("/dashboard/table.js").Kind} */
+export const ORDERS = {
+  name: "orders",
+  testId: "order-row",
+  statuses: ORDER_STATUSES,
+  sort: "age",
+  columns: [
+    idColumn("order", "pick code", shortId, shortId),
+    statusColumn,
+    textColumn("weight", (order) => weight(order.weight), { look: "num", value: (order) => order.weight }),
+    textColumn("route", (order) => `${shortZone(order.origin_zone)} → ${shortZone(order.destination_zone)}`),
+    textColumn("drone", (order) => order.drone_id ?? "–", { value: (order) => byLength(order.drone_id ?? "") }),
+    textColumn("age", (order, now) => age(now - order.timestamp), { look: "num", value: (order) => -order.timestamp }),
+  ],
+  searched: (order) => [order.id, order.reference, order.drone_id, ...[order.origin_zone, order.destination_zone].flatMap((name) => [zone(name), shortZone(name)])],
+  flat: (order) => ({
+    id: order.id, reference: order.reference, status: order.status, reason: order.reason, drone_id: order.drone_id, weight: order.weight,
+    origin_lat: order.origin?.lat, origin_lon: order.origin?.lon, destination_lat: order.destination?.lat, destination_lon: order.destination?.lon,
+    origin_zone: order.origin_zone, destination_zone: order.destination_zone, placed_at: isoTime(order.timestamp), assigned_at: isoTime(order.assigned_at),
+    picked_up_at: isoTime(order.picked_up_at), ended_at: isoTime(order.delivered_at ?? order.cancelled_at ?? order.failed_at),
+  }),
 };
-const setData = (node, name, value) => {
-  if (node.dataset[name] !== value) node.dataset[name] = value;
+
+/** @type {import("/dashboard/table.js").Kind} */
+export const FLEET = {
+  name: "fleet",
+  testId: "drone-row",
+  statuses: DRONE_STATUSES,
+  sort: "drone",
+  columns: [
+    idColumn("drone", "pick", String, byLength),
+    textColumn("type", (drone) => typeName(drone.type)),
+    statusColumn,
+    { name: "battery", look: "battery", value: (drone) => drone.battery, show: showBattery },
+    textColumn("zone", (drone) => shortZone(drone.zone)),
+    textColumn("order", (drone) => shortId(drone.current_delivery ?? "–")),
+  ],
+  searched: (drone) => [drone.id, drone.type, typeName(drone.type), zone(drone.zone), shortZone(drone.zone), drone.current_delivery],
+  flat: ({ id, type, status, battery, pos, zone: name, current_delivery }) => ({ id, type, status, battery, lat: pos?.lat, lon: pos?.lon, zone: name, current_delivery }),
 };
-
-const setPressed = (button, pressed) => {
-  if (button.getAttribute("aria-pressed") !== pressed) button.setAttribute("aria-pressed", pressed);
-};
-
-class Table {
-  constructor(body, empty, testId, pick) {
-    this.body = body;
-    this.empty = empty;
-    this.testId = testId;
-    this.pick = pick;
-    this.rows = new Map();
-  }
-
-  /// `sought` is the user's filter. An empty table mentions it.
-  show(items, selectedId, sought = "") {
-    const keep = new Set(items.map((item) => item.id));
-    for (const [id, row] of this.rows) {
-      if (!keep.has(id)) {
-        row.node.remove();
-        this.rows.delete(id);
-      }
-    }
-    let place = this.body.firstElementChild;
-    for (const item of items) {
-      let row = this.rows.get(item.id);
-      if (!row) {
-        row = this.makeRow(item.id);
-        this.rows.set(item.id, row);
-      }
-      if (row.node === place) place = place.nextElementSibling;
-      else this.body.insertBefore(row.node, place);
-      setData(row.node, "selected", String(item.id === selectedId));
-      setPressed(row.button, String(item.id === selectedId));
-      this.fill(row, item);
-    }
-    this.empty.hidden = items.length > 0;
-    this.empty.textContent = sought ? t("none.match", { text: sought }) : t(this.emptyKey);
-  }
-
-  /// Updates the texts after a change of language.
-  rebuild() {
-    for (const { node } of this.rows.values()) node.remove();
-    this.rows.clear();
-  }
-
-  makeRow(id) {
-    const node = document.createElement("tr");
-    node.dataset.testid = this.testId;
-    const button = document.createElement("button");
-    button.type = "button";
-    button.className = "pick";
-    button.addEventListener("click", () => this.pick(id));
-    const row = { node, button, cells: [] };
-    this.columns.forEach((column, index) => {
-      const cell = node.insertCell();
-      if (column === "num") cell.className = "num";
-      if (index === 0) {
-        cell.append(button);
-        row.cells.push(button);
-      } else if (column === "badge") {
-        const badge = document.createElement("span");
-        badge.className = "badge";
-        cell.append(badge);
-        row.cells.push(badge);
-      } else {
-        row.cells.push(cell);
-      }
-    });
-    return row;
-  }
-
-  badge(node, status) {
-    setText(node, statusName(status));
-    setData(node, "tone", String(status));
-  }
-}
-
-export class OrdersTable extends Table {
-  columns = ["id", "badge", "num", "text", "text", "num"];
-  emptyKey = "orders.empty";
-
-  makeRow(id) {
-    const row = super.makeRow(id);
-    row.button.classList.add("code");
-    row.button.title = id;
-    row.button.setAttribute("aria-label", t("show.order", { id }));
-    return row;
-  }
-
-  fill({ cells: [id, status, weight, way, drone, since] }, order) {
-    setText(id, shortId(order.id));
-    this.badge(status, order.status);
-    status.title = order.reason ? String(order.reason) : "";
-    setText(weight, Number.isFinite(order.weight) ? `${order.weight.toFixed(1)} kg` : "–");
-    setText(way, `${zone(order.origin_zone)} → ${zone(order.destination_zone)}`);
-    setText(drone, order.drone_id ?? "–");
-    setText(since, age(order.age_sec));
-  }
-}
-
-export class FleetTable extends Table {
-  columns = ["id", "text", "badge", "battery", "text", "text"];
-  emptyKey = "fleet.empty";
-
-  makeRow(id) {
-    const row = super.makeRow(id);
-    row.button.setAttribute("aria-label", t("show.drone", { id }));
-    const box = document.createElement("span");
-    box.className = "battery";
-    // Not a <meter>: fifty of them cost more to paint than the rest of the page, because each has boxes and clips inside.
-    const meter = document.createElement("span");
-    meter.className = "meter";
-    const percent = document.createElement("span");
-    meter.setAttribute("aria-hidden", "true"); // the number beside it says the same
-    box.append(meter, percent);
-    row.cells[3].append(box);
-    row.meter = meter;
-    row.percent = percent;
-    return row;
-  }
-
-  fill({ cells: [id, type, status, , place, order], meter, percent }, drone) {
-    setText(id, drone.id);
-    setText(type, typeName(drone.type));
-    this.badge(status, drone.status);
-    const battery = Math.round(Number(drone.battery) || 0);
-    if (meter.dataset.full !== String(battery)) {
-      meter.dataset.full = String(battery);
-      meter.dataset.level = battery <= LOW_PCT ? "low" : battery < HIGH_PCT ? "middle" : "high";
-      meter.style.setProperty("--full", `${battery}%`);
-    }
-    setText(percent, `${battery} %`);
-    setText(place, zone(drone.zone));
-    setText(order, drone.current_delivery ? shortId(drone.current_delivery) : "–");
-  }
-}
-
-const zone = (name) => (name ? String(name).replace("zone ", "z") : t("outside"));

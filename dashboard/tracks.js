@@ -58,7 +58,8 @@ export class Tracks {
     this.samples = wider(Uint8Array, this.samples, 1);
     this.lat = wider(Float64Array, this.lat, 1);
     this.lon = wider(Float64Array, this.lon, 1);
-    this.heading = wider(Float32Array, this.heading, 1);
+    this.north = wider(Float32Array, this.north, 1); // the last step
+    this.east = wider(Float32Array, this.east, 1);
     this.trailLat = wider(Float32Array, this.trailLat, TRAIL);
     this.trailLon = wider(Float32Array, this.trailLon, TRAIL);
     this.trailHead = wider(Uint8Array, this.trailHead, 1);
@@ -76,7 +77,7 @@ export class Tracks {
       this.slots.set(id, slot);
       this.samples[slot] = 0;
       this.trailLength[slot] = 0;
-      this.heading[slot] = NaN;
+      this.north[slot] = NaN;
       this.lat[slot] = lat;
       this.lon[slot] = lon;
     }
@@ -97,7 +98,13 @@ export class Tracks {
   push(slot, lat, lon, at) {
     const base = slot * SAMPLES;
     if (this.samples[slot] === SAMPLES) {
-      for (const samples of [this.at, this.sampleLat, this.sampleLon]) samples.copyWithin(base, base + 1, base + SAMPLES);
+      // For so few values, a loop is faster than copyWithin.
+      const { at: times, sampleLat, sampleLon } = this;
+      for (let place = base; place < base + SAMPLES - 1; place += 1) {
+        times[place] = times[place + 1];
+        sampleLat[place] = sampleLat[place + 1];
+        sampleLon[place] = sampleLon[place + 1];
+      }
       this.samples[slot] -= 1;
     }
     const place = base + this.samples[slot];
@@ -132,16 +139,28 @@ export class Tracks {
       const lat = this.sampleLat[before] + (this.sampleLat[after] - this.sampleLat[before]) * part;
       const lon = this.sampleLon[before] + (this.sampleLon[after] - this.sampleLon[before]) * part;
       const north = lat - this.lat[slot];
-      const east = (lon - this.lon[slot]) * 0.744; // a degree of longitude is shorter in Rome: cos 41.9°
+      const east = lon - this.lon[slot];
       if (north || east) {
         moved = true;
-        if (Math.abs(north) + Math.abs(east) > 1e-6) this.heading[slot] = Math.atan2(east, north);
+        this.turn(slot, north, east);
         this.lat[slot] = lat;
         this.lon[slot] = lon;
       }
       if (this.trail(slot, lat, lon, now)) moved = true;
     }
     return moved;
+  }
+
+  /** Turns a drone in the direction of a step, given in degrees. */
+  turn(slot, north, east) {
+    if (Math.abs(north) + Math.abs(east) <= 1e-6) return;
+    this.north[slot] = north;
+    this.east[slot] = east;
+  }
+
+  /** Radians from north; NaN before the first step. A degree of longitude is shorter in Rome: cos 41.9°. */
+  heading(slot) {
+    return Math.atan2(this.east[slot] * 0.744, this.north[slot]);
   }
 
   trail(slot, lat, lon, now) {

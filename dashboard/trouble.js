@@ -1,7 +1,7 @@
 // What is wrong now: a banner on every view, and the title of the tab. Each cause links to where one sees more.
 
 import { addWords, onLanguage, t } from "/dashboard/i18n.js";
-import { make } from "/dashboard/panel.js";
+import { el } from "/dashboard/dom.js";
 
 addWords({
   "trouble.gateway": ["No gateway answers. What you see here is old.", "Nessun gateway risponde. Ciò che vedi qui è vecchio."],
@@ -44,11 +44,7 @@ export class Trouble {
     const words = shown.map((cause) => this.present[cause]());
     // Written only when it differs, because screen readers read it again each time.
     if (this.banner.textContent === words.join("")) return;
-    this.banner.replaceChildren(...shown.map((cause, place) => {
-      const link = make("a", "", words[place]);
-      link.href = CAUSES[cause];
-      return link;
-    }));
+    this.banner.replaceChildren(...shown.map((cause, place) => el("a", { href: CAUSES[cause] }, words[place])));
     document.title = words.length ? `⚠ ${words[0]}` : this.title;
   }
 }

@@ -3,7 +3,8 @@
 // It asks the distributor, through lb, and only while it is visible.
 
 import { buttons, call, timeOf, whileShown } from "/dashboard/api.js";
-import { Keyed, count, el, fillTable, setAttribute, setText } from "/dashboard/dom.js";
+import { byId, Keyed, el, fillTable, setAttribute, setText } from "/dashboard/dom.js";
+import { count } from "/dashboard/format.js";
 import { addWords, onLanguage, t, translate } from "/dashboard/i18n.js";
 
 addWords({
@@ -41,7 +42,6 @@ addWords({
 const SHOWN = 30; // messages
 const REPLAYED_DAYS = 30;
 
-const byId = (id) => document.getElementById(id);
 
 const button = buttons(byId("receivers-note"));
 

@@ -1,7 +1,8 @@
 // The workflows view: the newest workflows, and the steps of the chosen one with what a person can do about them.
 
+import { onAddress, remember } from "/dashboard/address.js";
 import { buttons, call, timeOf, whileShown } from "/dashboard/api.js";
-import { Keyed, el, setAttribute, setText } from "/dashboard/dom.js";
+import { byId, Keyed, el, setAttribute, setText } from "/dashboard/dom.js";
 import { addWords, onLanguage, t, translate } from "/dashboard/i18n.js";
 
 addWords({
@@ -35,7 +36,6 @@ const SHOWN = 50; // workflows
 const RESULT_MAX = 200; // characters
 const OPTIONS = ["approve", "reject"]; // of a step for a person that names none
 
-const byId = (id) => document.getElementById(id);
 const button = buttons(byId("workflows-note"));
 let chosen = null; // the id of a workflow
 let known = null; // the last answers
@@ -43,7 +43,7 @@ let known = null; // the last answers
 /// A button that changes the chosen workflow. Words of the document are shown as they are.
 function change(word, path, body = {}) {
   const attributes = word.startsWith("workflows.") ? { "data-i18n": word } : { lang: "zxx" };
-  const id = chosen;
+  const id = encodeURIComponent(chosen);
   return button(attributes, t(word), async () => {
     const { status } = await call(`/workflows/${id}/${path}`, body);
     await look();
@@ -59,6 +59,7 @@ const workflows = new Keyed(
     const open = el("button", { type: "button", "data-i18n": "workflows.show" }, t("workflows.show"));
     open.addEventListener("click", () => {
       chosen = workflow.workflow_id;
+      remember("workflows", { workflow: chosen });
       look().catch(complain);
     });
     return { root: el("tr", { "data-testid": "workflow" }, head, ...cells, el("td", {}, open)), head, cells, open };
@@ -108,7 +109,11 @@ function show({ items, details }) {
   workflows.update(items, (workflow) => workflow.workflow_id);
   byId("workflows-empty").hidden = items.length > 0;
   byId("steps-empty").hidden = Boolean(details);
-  if (!details) return;
+  if (!details) {
+    for (const id of ["steps", "workflow-acts", "workflow-reason"]) byId(id).replaceChildren();
+    steps = null;
+    return;
+  }
   if (steps?.of !== details.workflow_id) {
     steps = Object.assign(newSteps(), { of: details.workflow_id });
     byId("workflow-acts").replaceChildren(change("workflows.cancel", "cancel"), change("workflows.retry", "retry"));
@@ -121,8 +126,11 @@ function show({ items, details }) {
   steps.update(written.map((step) => ({ step: { ...step, ...details.steps[step.id] }, details })), ({ step }) => step.id);
 }
 
+/// An address may name a workflow that is gone. The list is shown all the same.
+const detailsOf = (id) => call(`/workflows/${encodeURIComponent(id)}`).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
+
 async function look() {
-  const [{ items }, details] = await Promise.all([call(`/workflows?limit=${SHOWN}`), chosen && call(`/workflows/${chosen}`)]);
+  const [{ items }, details] = await Promise.all([call(`/workflows?limit=${SHOWN}`), chosen && detailsOf(chosen)]);
   setText(byId("workflows-error"), "");
   known = { items, details };
   show(known);
@@ -134,4 +142,5 @@ translate(document);
 onLanguage(() => {
   if (known) show(known);
 });
+onAddress("workflows", (address) => { chosen = address.get("workflow"); });
 whileShown("workflows", () => look().catch(complain));

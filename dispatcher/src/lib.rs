@@ -23,6 +23,7 @@ pub mod metrics;
 mod mirror;
 pub mod outlook;
 pub mod policy;
+mod presence;
 pub mod rules;
 pub mod scale;
 pub mod silence;
@@ -82,6 +83,9 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let inbox = Arc::new(Inbox::default());
     let topics = Topics::new(&config);
     let (outbox, messages) = mpsc::channel(OUTBOX_MAX);
+    tasks.spawn("presence", Duration::MAX, |beat, shutdown| {
+        presence::announce(kv.clone(), beat, shutdown)
+    });
     let engine = Engine::new(Parts {
         store: Arc::new(kv),
         clock: Arc::new(SystemClock),

@@ -11,6 +11,7 @@ use crate::feed::Feed;
 use crate::hints::HintSender;
 use crate::index::IndexQueue;
 use crate::listing::Listing;
+use crate::playback::Recording;
 use crate::quorum::Quorum;
 use crate::stats::Stats;
 use crate::status::RecentEvents;
@@ -26,6 +27,7 @@ pub(crate) struct App {
     pub(crate) stats: Arc<Stats>,
     pub(crate) recent: RecentEvents,
     pub(crate) feed: Arc<Feed>,
+    pub(crate) recording: Arc<Recording>,
     pub(crate) hints: HintSender,
     pub(crate) index: IndexQueue,
     pub(crate) counters: OrderCounters,

@@ -12,7 +12,7 @@
 //! - `routes`: what is served; `slashes`: paths with surplus slashes
 //! - `submit`: how an order gets into the KV; `cancel`; `listing`: reads
 //! - `index`, `hints`, `status`, `idempotency`: background loops
-//! - `feed`: `GET /events`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
+//! - `feed`: `GET /events`; `playback`: `GET /playback`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
 //! - `page`: the dashboard's files; `openapi`: the description of the API
 
 mod app;
@@ -31,6 +31,7 @@ mod listing;
 mod openapi;
 mod order_body;
 mod page;
+mod playback;
 mod quorum;
 mod retry;
 mod routes;

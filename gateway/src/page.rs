@@ -35,80 +35,33 @@ const FOR_EVER: &str = "public, max-age=31536000, immutable";
 /// For paths without it: browsers ask each time, and the entity tag makes that cheap.
 const ASK: &str = "no-cache";
 
-const HTML: &str = "text/html; charset=utf-8";
-const CSS: &str = "text/css; charset=utf-8";
-const SCRIPT: &str = "text/javascript; charset=utf-8";
-const SVG: &str = "image/svg+xml";
+/// Names and contents of files in the folder `dashboard`.
+macro_rules! files {
+    ($($name:literal)*) => { &[$(($name, include_str!(concat!("../../dashboard/", $name)))),*] };
+}
 
-/// Name below `/dashboard/`, media type, content. The empty name is the page itself.
-const FILES: &[(&str, &str, &[u8])] = &[
-    ("", HTML, include_bytes!("../../dashboard/index.html")),
-    ("style.css", CSS, include_bytes!("../../dashboard/style.css")),
-    ("icon.svg", SVG, include_bytes!("../../dashboard/icon.svg")),
-    ("app.js", SCRIPT, include_bytes!("../../dashboard/app.js")),
-    ("basemap.js", SCRIPT, include_bytes!("../../dashboard/basemap.js")),
-    ("camera.js", SCRIPT, include_bytes!("../../dashboard/camera.js")),
-    ("filters.js", SCRIPT, include_bytes!("../../dashboard/filters.js")),
-    ("history.js", SCRIPT, include_bytes!("../../dashboard/history.js")),
-    ("i18n.js", SCRIPT, include_bytes!("../../dashboard/i18n.js")),
-    ("map.js", SCRIPT, include_bytes!("../../dashboard/map.js")),
-    ("map-drones.js", SCRIPT, include_bytes!("../../dashboard/map-drones.js")),
-    ("map-orders.js", SCRIPT, include_bytes!("../../dashboard/map-orders.js")),
-    ("panel.js", SCRIPT, include_bytes!("../../dashboard/panel.js")),
-    ("playback.js", SCRIPT, include_bytes!("../../dashboard/playback.js")),
-    ("plot.js", SCRIPT, include_bytes!("../../dashboard/plot.js")),
-    ("promises.js", SCRIPT, include_bytes!("../../dashboard/promises.js")),
-    ("rome.js", SCRIPT, include_bytes!("../../dashboard/rome.js")),
-    ("slo.js", SCRIPT, include_bytes!("../../dashboard/slo.js")),
-    ("sprites.js", SCRIPT, include_bytes!("../../dashboard/sprites.js")),
-    ("store.js", SCRIPT, include_bytes!("../../dashboard/store.js")),
-    ("stream.js", SCRIPT, include_bytes!("../../dashboard/stream.js")),
-    ("swarm.js", SCRIPT, include_bytes!("../../dashboard/swarm.js")),
-    ("swarm-gl.js", SCRIPT, include_bytes!("../../dashboard/swarm-gl.js")),
-    (
-        "swarm-pixels.js",
-        SCRIPT,
-        include_bytes!("../../dashboard/swarm-pixels.js"),
-    ),
-    ("tiles.js", SCRIPT, include_bytes!("../../dashboard/tiles.js")),
-    ("tables.js", SCRIPT, include_bytes!("../../dashboard/tables.js")),
-    ("dom.js", SCRIPT, include_bytes!("../../dashboard/dom.js")),
-    ("cluster.css", CSS, include_bytes!("../../dashboard/cluster.css")),
-    ("cluster.js", SCRIPT, include_bytes!("../../dashboard/cluster.js")),
-    (
-        "cluster-ring.js",
-        SCRIPT,
-        include_bytes!("../../dashboard/cluster-ring.js"),
-    ),
-    (
-        "cluster-nodes.js",
-        SCRIPT,
-        include_bytes!("../../dashboard/cluster-nodes.js"),
-    ),
-    (
-        "cluster-journey.js",
-        SCRIPT,
-        include_bytes!("../../dashboard/cluster-journey.js"),
-    ),
-    (
-        "cluster-words.js",
-        SCRIPT,
-        include_bytes!("../../dashboard/cluster-words.js"),
-    ),
-    ("api.js", SCRIPT, include_bytes!("../../dashboard/api.js")),
-    ("webhooks.js", SCRIPT, include_bytes!("../../dashboard/webhooks.js")),
-    ("workflows.js", SCRIPT, include_bytes!("../../dashboard/workflows.js")),
-    ("chaos.js", SCRIPT, include_bytes!("../../dashboard/chaos.js")),
-    (
-        "experiments.js",
-        SCRIPT,
-        include_bytes!("../../dashboard/experiments.js"),
-    ),
-    ("tracks.js", SCRIPT, include_bytes!("../../dashboard/tracks.js")),
-    ("trouble.js", SCRIPT, include_bytes!("../../dashboard/trouble.js")),
-];
+/// Everything that is served below `/dashboard/`.
+const FILES: &[(&str, &str)] = files! {
+    "address.js" "api.js" "app.js" "basemap.js" "camera.js" "card.js" "chaos.js" "cluster-journey.js"
+    "cluster-nodes.js" "cluster-ring.js" "cluster-words.js" "cluster.css" "cluster.js" "docs.css" "dom.js"
+    "experiments.js" "export.js" "filters.js" "format.js" "history.js" "i18n.js" "icon.svg" "index.html" "legend.js"
+    "map-drones.js" "map-orders.js" "map-parking.js" "map.js" "notice.js" "order-actions.js" "order-form.js"
+    "panel.js" "past.js" "playback.js" "plot.js" "print.css" "promises.js" "recording.js" "request.js" "rome.js"
+    "selection.js" "slo.js" "sprites.js" "store.js" "stream.js" "style.css" "swarm-gl.js" "swarm-pixels.js" "swarm.js"
+    "table.js" "tables.js" "tiles.js" "track.html" "track.js" "tracks.js" "trouble.js" "turns.js" "webhooks.js" "workflows.js"
+};
+
+fn media_type(name: &str) -> &'static str {
+    match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    }
+}
 
 /// A file, ready to be sent.
+#[derive(Clone)]
 struct Asset {
     media_type: &'static str,
     plain: Bytes,
@@ -127,12 +80,12 @@ static ASSETS: LazyLock<Assets> = LazyLock::new(Assets::prepare);
 
 impl Assets {
     fn prepare() -> Self {
-        let all: Vec<u8> = FILES.iter().flat_map(|(.., content)| content.iter().copied()).collect();
+        let all: Vec<u8> = FILES.iter().flat_map(|(_, content)| content.bytes()).collect();
         let version = stable_hash(&all);
         let own = format!("\"/dashboard/{version}/");
-        let files = FILES.iter().map(|(name, media_type, content)| {
-            let text = String::from_utf8_lossy(content).replace("\"/dashboard/", &own);
-            (*name, Asset::new(media_type, text))
+        let files = FILES.iter().map(|(name, content)| {
+            let text = content.replace("\"/dashboard/", &own);
+            (*name, Asset::new(media_type(name), text))
         });
         Self {
             files: files.collect(),
@@ -155,34 +108,53 @@ impl Asset {
     }
 }
 
-/// The page itself, as this gateway serves it.
-pub(crate) struct Home {
+/// The pages with a map, as this gateway serves them.
+pub(crate) struct Pages {
+    pub(crate) dashboard: Page,
+    /// For the customer of one order.
+    pub(crate) tracking: Page,
+}
+
+impl Pages {
+    /// With tiles, the pages get their address and may load pictures from their server, but from no other.
+    ///
+    /// # Errors
+    /// When the policy is not a valid header value, which the checks of [`Tiles`] prevent.
+    pub(crate) fn new(tiles: Option<Tiles>, attribution: &str) -> Result<Self, InvalidHeaderValue> {
+        let (meta, policy) = match tiles {
+            None => (NO_TILES.to_owned(), HeaderValue::from_static(POLICY)),
+            Some(Tiles { template, origin }) => (
+                format!(
+                    r#"<meta name="tiles" content="{}" data-by="{}">"#,
+                    escaped(&template),
+                    escaped(attribution)
+                ),
+                HeaderValue::try_from(format!("{POLICY}; img-src 'self' {origin}"))?,
+            ),
+        };
+        let page = |name: &str| Page {
+            asset: Asset::new(
+                media_type(name),
+                String::from_utf8_lossy(&ASSETS.files[name].plain).replace(NO_TILES, &meta),
+            ),
+            policy: policy.clone(),
+        };
+        Ok(Self {
+            dashboard: page("index.html"),
+            tracking: page("track.html"),
+        })
+    }
+}
+
+/// One of the [`Pages`].
+#[derive(Clone)]
+pub(crate) struct Page {
     asset: Asset,
     /// Content-Security-Policy.
     policy: HeaderValue,
 }
 
-impl Home {
-    /// With tiles, the page gets their address and may load pictures from their server, but from no other.
-    ///
-    /// # Errors
-    /// When the policy is not a valid header value, which the checks of [`Tiles`] prevent.
-    pub(crate) fn new(tiles: Option<Tiles>, attribution: &str) -> Result<Self, InvalidHeaderValue> {
-        let text = String::from_utf8_lossy(&ASSETS.files[""].plain);
-        let Some(Tiles { template, origin }) = tiles else {
-            let asset = Asset::new(HTML, text.into_owned());
-            let policy = HeaderValue::from_static(POLICY);
-            return Ok(Self { asset, policy });
-        };
-        let told = NO_TILES
-            .replace("content=\"\"", &format!("content=\"{}\"", escaped(&template)))
-            .replace("data-by=\"\"", &format!("data-by=\"{}\"", escaped(attribution)));
-        Ok(Self {
-            asset: Asset::new(HTML, text.replace(NO_TILES, &told)),
-            policy: HeaderValue::try_from(format!("{POLICY}; img-src 'self' {origin}"))?,
-        })
-    }
-
+impl Page {
     /// The page, or 304 when the browser has it already.
     pub(crate) fn answer(&self, request: &HeaderMap) -> Response {
         respond(&self.asset, request, ASK, self.policy.clone())
@@ -262,8 +234,7 @@ mod tests {
     /// Checks that no file is missing in [`FILES`].
     #[test]
     fn every_file_that_is_referred_to_is_served() {
-        for (name, _, content) in FILES {
-            let text = std::str::from_utf8(content).unwrap();
+        for (name, text) in FILES {
             for reference in text.split('"').filter_map(|part| part.strip_prefix("/dashboard/")) {
                 assert_eq!(
                     file(reference, &HeaderMap::new()).status(),
@@ -300,11 +271,11 @@ mod tests {
     #[test]
     fn tiles_are_told_and_their_server_is_allowed() {
         let request = HeaderMap::new();
-        let plain = Home::new(None, "nobody").unwrap();
+        let plain = Pages::new(None, "nobody").unwrap().dashboard;
         assert_eq!(plain.answer(&request).headers()[CONTENT_SECURITY_POLICY], POLICY);
         assert!(String::from_utf8_lossy(&plain.asset.plain).contains(NO_TILES));
         let tiles = Tiles::parse("https://tiles.example/{z}/{x}/{y}.png?a=1&b=2").unwrap();
-        let home = Home::new(tiles, "© \"A\" & <B>").unwrap();
+        let home = Pages::new(tiles, "© \"A\" & <B>").unwrap().dashboard;
         let policy = home.answer(&request).headers()[CONTENT_SECURITY_POLICY].clone();
         let policy = policy.to_str().unwrap();
         assert_eq!(
@@ -326,7 +297,7 @@ mod tests {
 
     #[test]
     fn the_page_refers_to_files_that_may_be_kept_for_ever() {
-        let page = String::from_utf8_lossy(&ASSETS.files[""].plain).into_owned();
+        let page = String::from_utf8_lossy(&ASSETS.files["index.html"].plain).into_owned();
         let own = format!("/dashboard/{}/", ASSETS.version);
         assert!(page.contains(&format!("{own}app.js")), "{page}");
         let mut request = HeaderMap::new();
@@ -334,7 +305,7 @@ mod tests {
         assert_eq!(plain.headers()[CACHE_CONTROL], FOR_EVER);
         assert!(!plain.headers().contains_key(CONTENT_ENCODING));
         assert_eq!(versioned("0123", "app.js", &request).headers()[CACHE_CONTROL], ASK);
-        assert_eq!(file("", &request).headers()[CACHE_CONTROL], ASK);
+        assert_eq!(file("index.html", &request).headers()[CACHE_CONTROL], ASK);
         request.insert(ACCEPT_ENCODING, HeaderValue::from_static("br, gzip;q=0.5"));
         let zipped = versioned(&ASSETS.version, "app.js", &request);
         assert_eq!(zipped.headers()[CONTENT_ENCODING], "gzip");

@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use bytes::Bytes;
+use domain::delivery::Delivery;
 use futures_util::StreamExt;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderValue, StatusCode};
@@ -21,6 +22,7 @@ use crate::app::App;
 use crate::feed::EventsQuery;
 use crate::listing::ListQuery;
 use crate::order_body::parse_order;
+use crate::playback::PlaybackQuery;
 use crate::submit::idempotency_key;
 use crate::{cancel, feed, openapi, page, submit};
 
@@ -37,14 +39,12 @@ const RECENT_SHOWN: usize = 20;
 type Shared = State<Arc<App>>;
 
 /// The gateway's own routes.
-pub(crate) fn routes(home: page::Home) -> Router<Arc<App>> {
-    let home = Arc::new(home);
+pub(crate) fn routes(pages: page::Pages) -> Router<Arc<App>> {
+    let serve = |page: page::Page| get(move |headers: HeaderMap| async move { page.answer(&headers) });
     Router::new()
         .route("/", get(|| async { Redirect::temporary("/dashboard") }))
-        .route(
-            "/dashboard",
-            get(move |headers: HeaderMap| async move { home.answer(&headers) }),
-        )
+        .route("/dashboard", serve(pages.dashboard))
+        .route("/track/{id}", serve(pages.tracking))
         .route("/dashboard/", get(|| async { Redirect::permanent("/dashboard") }))
         .route(
             "/dashboard/{file}",
@@ -62,10 +62,12 @@ pub(crate) fn routes(home: page::Home) -> Router<Arc<App>> {
         .route("/zones", get(zones))
         .route("/deliveries", get(list_deliveries).post(create_delivery))
         .route("/deliveries/{id}", get(get_delivery).delete(cancel_delivery))
+        .route("/deliveries/{id}/route", get(delivery_route))
         .route("/drones", get(list_drones))
         .route("/drones/{id}", get(get_drone))
         .route("/stats", get(show_stats))
         .route("/events", get(events))
+        .route("/playback", get(playback))
         .route("/openapi.json", get(openapi::openapi))
         .route("/docs", get(openapi::docs))
 }
@@ -127,6 +129,18 @@ async fn get_delivery(State(app): Shared, Path(id): Path<String>) -> Result<Json
     app.listing.delivery(&id).await.map(Json)
 }
 
+/// The parcel's way round the no-fly zones as they are now.
+async fn delivery_route(State(app): Shared, Path(id): Path<String>) -> Result<Json<Value>, ApiError> {
+    let record = app.listing.delivery(&id).await?;
+    let Delivery {
+        origin, destination, ..
+    } = serde_json::from_str(record.get())
+        .map_err(|error| ApiError::internal(format!("the record of delivery {id} cannot be read: {error}")))?;
+    let way = app.zones.known().no_fly.way(origin, destination);
+    let points = [&[origin], way.bends(), &[destination]].concat();
+    Ok(Json(json!({"km": way.km(), "points": points})))
+}
+
 async fn cancel_delivery(State(app): Shared, Path(id): Path<String>) -> Result<Response, ApiError> {
     detached(async move { cancel::cancel(&app, &id).await })
         .await
@@ -165,6 +179,12 @@ async fn events(
     Query(query): Query<EventsQuery>,
 ) -> Result<Response, ApiError> {
     feed::events(Arc::clone(&app.feed), Arc::clone(&app.clock), &headers, &query)
+}
+
+async fn playback(State(app): Shared, Query(query): Query<PlaybackQuery>) -> Result<Response, ApiError> {
+    let body = app.recording.read(query.at()?);
+    body.map(ready_json)
+        .map_err(|error| ApiError::internal(format!("the recording cannot be read: {error}")))
 }
 
 /// A response whose body is JSON text already.

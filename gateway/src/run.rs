@@ -21,7 +21,8 @@ use crate::hints::{self, HintSender};
 use crate::idempotency;
 use crate::index::{self, IndexQueue};
 use crate::listing::Listing;
-use crate::page::Home;
+use crate::page::Pages;
+use crate::playback::{self, Recording};
 use crate::quorum::Quorum;
 use crate::routes::{ORDER_MAX_BYTES, routes};
 use crate::slashes;
@@ -87,7 +88,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let drained = Shutdown::new();
     let clock = system_clock();
     let cluster_view = ClusterView::new(&config)?;
-    let home = Home::new(config.tiles()?, config.tile_attribution.as_deref().unwrap_or_default())?;
+    let pages = Pages::new(config.tiles()?, config.tile_attribution.as_deref().unwrap_or_default())?;
     let cluster_clock = Arc::clone(&clock);
     let (hint_sender, hint_queue) = HintSender::new(&metrics);
     let zones = Arc::new(Zones::new(kv.clone(), config.zones()?));
@@ -102,6 +103,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
             config.speed_base_kmh * config.time_scale / 60.0,
             &metrics,
         )),
+        recording: Arc::new(Recording::default()),
         hints: hint_sender.clone(),
         index: IndexQueue::default(),
         counters: OrderCounters::new(&metrics),
@@ -125,7 +127,6 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         }
     });
     let requests = Topic::work(config.delivery_req_queue);
-    let orders = (Arc::clone(&bus), requests.clone());
     let statuses = Topic::broadcast(config.delivery_status_queue);
     let queue = app.index.clone();
     tasks.spawn("index", INDEX_MAX_SILENCE, |beat, _| {
@@ -170,7 +171,6 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     tasks.spawn("cluster", NEVER, |beat, shutdown| {
         feed::follow_cluster(
             app.kv.clone(),
-            orders,
             Arc::clone(&app.feed),
             Arc::clone(&app.clock),
             beat,
@@ -187,8 +187,19 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     tasks.spawn("stats", NEVER, |beat, shutdown| {
         stats::run(Arc::clone(&app.stats), beat, shutdown)
     });
+    tasks.spawn("playback", NEVER, |beat, shutdown| {
+        let (feed, stats) = (Arc::clone(&app.feed), Arc::clone(&app.stats));
+        playback::record(
+            Arc::clone(&app.recording),
+            feed,
+            stats,
+            Arc::clone(&app.clock),
+            beat,
+            shutdown,
+        )
+    });
 
-    let router = routes(home)
+    let router = routes(pages)
         .with_state(app)
         .merge(cluster::routes(cluster_view, cluster_clock));
     let requests = RequestMetrics::register(&metrics).traced(Traced::Beginning(tracer));

@@ -159,6 +159,7 @@ def look_at_workflows(checks: Checks, page: Page, url: str) -> None:
     row = page.get_by_test_id("workflow")
     checks.check("it is shown", wait_for(lambda: row.count() == 1, SHOWN_SEC, page))
     row.get_by_role("button").click()
+    page.reload()  # the choice is part of the address
     approve = page.get_by_role("button", name="approve")
     checks.check("it asks", wait_for(lambda: approve.count() == 1, SHOWN_SEC, page), page.locator("#steps").inner_text())
     looks_well(checks, page, "workflows")
@@ -230,10 +231,12 @@ def trouble_shows(checks: Checks, page: Page) -> None:
     checks.check("and leads to the nodes", page.get_by_test_id("cluster-view").is_visible())
     act("start", "kvstore_b", "kvstore_c")
     checks.check("that is over when they are back", is_over("Orders are refused"), banner.text_content())
-    act("stop", "dispatcher")
-    checks.check("without a dispatcher the page says so", told("Nobody dispatches"), banner.text_content())
-    act("start", "dispatcher")
-    checks.check("until one runs", is_over("Nobody dispatches"), banner.text_content())
+    for fault in ("stop", "pause", "isolate"):
+        wait_for(lambda: "Nobody dispatches" not in (banner.text_content() or ""), SHOWN_SEC, page)
+        act(fault, "dispatcher")
+        checks.check(f"{fault} the dispatcher: the page says so", told("Nobody dispatches"), banner.text_content())
+        act("start", "dispatcher")
+        checks.check("until it runs again", is_over("Nobody dispatches"), banner.text_content())
 
     for node in NODES:
         wait_for(lambda node=node: state(page, node) == "up", SHOWN_SEC, page)

@@ -2,7 +2,7 @@
 
     tests/page/run                the checks
     tests/page/run --save         also writes docs/dashboard.png, the README's picture
-    tests/page/run --frames       only frame times with 1,000 drones; for an idle machine, needs no programs
+    tests/page/run --frames       only frame times with 1,000 and 5,000 drones; for an idle machine, needs no programs
     tests/page/run --url URL      looks at a system that runs already
 
 Prints one `ok - …` or `not ok - …` line per check and `N passed, N failed` at the end; the exit code says the same.
@@ -16,8 +16,9 @@ import urllib.parse
 from playwright.sync_api import Browser, Page, sync_playwright
 
 from checks import CHROMIUM_ARGUMENTS, LOGS, ROOT, Checks, canvas_changes, chromium, running_system, wait_for
+from everyday import look_at_everyday_work
 from killed import look_at_real_gateways
-from people import look_at_frames, look_at_many, look_at_sizes, look_at_states
+from people import look_at_frames, look_at_many, look_at_print, look_at_sizes, look_at_states
 from played import look_at_charging, look_at_map, look_at_no_fly, look_at_promises, look_at_stream
 
 PICTURE = ROOT / "docs" / "dashboard.png"
@@ -100,30 +101,31 @@ def main() -> int:
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("--save", action="store_true", help="write docs/dashboard.png")
     arguments.add_argument("--url", help="look at this running system, e.g. http://127.0.0.1:8080")
-    arguments.add_argument("--frames", action="store_true", help="only judge frame times with 1,000 drones; for an idle machine")
+    arguments.add_argument("--frames", action="store_true", help="only judge frame times with 1,000 and 5,000 drones; for an idle machine")
     options = arguments.parse_args()
     checks = Checks("page")
     with contextlib.ExitStack() as stack:
         playwright = stack.enter_context(sync_playwright())
-        url = None if options.frames else options.url or stack.enter_context(demo(checks, PICTURE_RPS if options.save else 1))
         browser = playwright.chromium.launch(executable_path=chromium(), args=CHROMIUM_ARGUMENTS)
         stack.callback(browser.close)
-        if url is None:
+        if options.frames:
             look_at_frames(checks, browser)
         else:
-            look_at_all(checks, browser, url, options.save)
+            look_at_all(checks, browser, options.url, options.save)
     print(f"{checks.passed} passed, {checks.failed} failed")
     return 1 if checks.failed else 0
 
 
-def look_at_all(checks: Checks, browser: Browser, url: str, saves: bool) -> None:
+def look_at_all(checks: Checks, browser: Browser, url: str | None, saves: bool) -> None:
     """All checks that also pass on a busy machine."""
-    page = browser.new_page(viewport={"width": 1440, "height": 900})
-    look(checks, page, url.rstrip("/"), PICTURE_AFTER_SEC if saves else None)
+    with contextlib.nullcontext(url) if url else demo(checks, PICTURE_RPS if saves else 1) as running:
+        page = browser.new_page(viewport={"width": 1440, "height": 900})
+        look(checks, page, running.rstrip("/"), PICTURE_AFTER_SEC if saves else None)
+        page.close()
     for looked in (look_at_stream, look_at_map, look_at_charging, look_at_no_fly, look_at_promises):
         looked(checks, browser)
     look_at_sizes(checks, browser, LOG.parent)
-    for looked in (look_at_states, look_at_many, look_at_real_gateways):
+    for looked in (look_at_states, look_at_print, look_at_many, look_at_everyday_work, look_at_real_gateways):
         looked(checks, browser)
 
 

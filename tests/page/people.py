@@ -5,34 +5,43 @@ import collections
 import json
 import pathlib
 import statistics
+import subprocess
 
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page
 
-from checks import Checks, wait_for
-from played import LIVE_SEC, opened
+from checks import LOGS, Checks, wait_for
+from played import LIVE_SEC, opened, painted
 from replay import Gateway, World
 
 FRAME_MAX_MS = 8.0  # main thread per frame at p95
+WHOLE_FRAME_MAX_MS = 20.0  # with everything else that the page does
 TRACE_SEC = 6
 COVERED_MIN = 0.005  # share of the layer that some hundreds of drones cover
 EMULATED_SEC = 20  # until an emulated GPU has drawn a frame
-SIZES = {"phone": (360, 780), "laptop": (1366, 768), "4k": (3840, 2160)}
+SIZES = {"phone": (360, 640), "zoom-200": (683, 330), "laptop": (1440, 900), "4k": (3840, 2160)}
 
 
 def look_at_sizes(checks: Checks, browser: Browser, pictures: pathlib.Path) -> None:
     """Sizes from 360 px to 4K, in light and dark, each checked by axe. Saves screenshots."""
-    gateway = Gateway(0, World(drones=18, waiting=5))
     for name, (width, height) in SIZES.items():
         for scheme in ("light", "dark"):
             context = browser.new_context(viewport={"width": width, "height": height}, color_scheme=scheme, locale="en-GB", bypass_csp=True)
-            page = opened(context, gateway)
+            page = opened(context, Gateway(0, World(drones=18, waiting=5)))
+            for language in ("it", "en"):
+                page.locator(f"[data-language={language}]").click()
+                top, wide = page.get_by_test_id("map").bounding_box()["y"], page.evaluate("document.documentElement.scrollWidth")
+                checks.check(f"{name}, {scheme}, {language}: the map is on the first screen", top < height / 2 and wide <= width, (top, wide))
+                page.screenshot(path=str(pictures / f"page-{name}-{scheme}-{language}.png"))
             page.locator("[data-testid=order-row] button").first.click()
             wait_for(page.get_by_test_id("detail").is_visible, LIVE_SEC, page)
             too_wide = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
             checks.check(f"{name}, {scheme}: nothing sticks out to the right", too_wide <= 0, f"{too_wide} px")
             page.screenshot(path=str(pictures / f"page-{name}-{scheme}.png"))
-            if name != "4k":
+            if name == "4k":
+                size = page.locator("#orders td").first.evaluate("cell => parseFloat(getComputedStyle(cell).fontSize)")
+                checks.check(f"{name}, {scheme}: text is at least twice as large", size >= 26, size)
+            elif name != "zoom-200":
                 serious = serious_faults(page)
                 checks.check(f"{name}, {scheme}: axe finds nothing serious", not serious, serious)
                 serious = serious_in_the_past(page)
@@ -63,6 +72,18 @@ def serious_faults(page: Page) -> list[str]:
     """The problems that axe rates as serious or critical."""
     found = Axe().run(page).response["violations"]
     return [f"{one['id']}: {one['nodes'][0]['html'][:120]}" for one in found if one["impact"] in ("serious", "critical")]
+
+
+def look_at_print(checks: Checks, browser: Browser) -> None:
+    """Paper has every row of both tables."""
+    world = World(drones=60, waiting=5)
+    context = browser.new_context(viewport={"width": 1280, "height": 800}, locale="en-GB", color_scheme="dark")
+    page = opened(context, Gateway(0, world, is_still=True))
+    page.pdf(path=str(LOGS / "page.pdf"))
+    words = set(subprocess.run(["pdftotext", LOGS / "page.pdf", "-"], capture_output=True, text=True, timeout=60, check=True).stdout.split())
+    missing = ({order[-6:] for order in world.orders} | set(world.drones)) - words
+    checks.check("print shows whole tables", not missing, sorted(missing)[:8])
+    context.close()
 
 
 def look_at_states(checks: Checks, browser: Browser) -> None:
@@ -98,6 +119,14 @@ def look_at_many(checks: Checks, browser: Browser) -> None:
     checks.check("one of them can be chosen", wait_for(lambda: chosen.is_visible() and "drone-" in chosen.inner_text(), EMULATED_SEC, page))
     context.close()
 
+    context = browser.new_context(viewport={"width": 1440, "height": 900}, locale="en-GB")
+    page = opened(context, Gateway(0, World(drones=5000, waiting=20, busy_of_ten=1)))
+    wait_for(lambda: covered(page) > COVERED_MIN, EMULATED_SEC, page)
+    busy, idle = (painted(page, "map-swarm", status)["count"] for status in ("busy", "idle"))
+    checks.check("5,000 drones, most of them parked: the map shows the busy ones", busy > 1000 and idle == 0, (busy, idle))
+    page.screenshot(path=str(LOGS / "page-5000.png"))
+    context.close()
+
     context = browser.new_context(viewport={"width": 1000, "height": 700}, locale="en-GB")
     page = opened(context, Gateway(0, World(drones=400, waiting=5)), "?map=webgl")
     checks.check("asked for, it draws in WebGL", wait_for(lambda: renderer(page) == "webgl", LIVE_SEC, page), renderer(page))
@@ -128,16 +157,18 @@ def covered(page: Page) -> float:
 
 
 def look_at_frames(checks: Checks, browser: Browser) -> None:
-    """A thousand drones: how long the main thread is busy per frame, including everything else on the page. Needs an idle machine."""
-    context = browser.new_context(viewport={"width": 1440, "height": 900}, locale="en-GB")
-    page = opened(context, Gateway(0, World(drones=1000, waiting=100)))
-    trace = traced(page)
-    rendering = rendering_ms(trace)
-    for what, times in [("script of a frame", ms_of(trace, "FireAnimationFrame")), ("script, layout and paint of a frame", rendering),
-                        ("the same and all else between two frames", busy_ms_per_frame(trace))]:
-        print(f"# 1,000 drones: {what}: p50 {statistics.median(times or [0]):.1f} ms, p95 {p95(times):.1f} ms ({len(times)} frames in {TRACE_SEC} s)", flush=True)
-    checks.check(f"1,000 drones: script and paint under {FRAME_MAX_MS} ms a frame at p95", p95(rendering) < FRAME_MAX_MS, f"{p95(rendering):.1f} ms")
-    context.close()
+    """How long the main thread is busy per frame with many drones, including everything else on the page. Needs an idle machine."""
+    for drones in (1000, 5000):
+        context = browser.new_context(viewport={"width": 1440, "height": 900}, locale="en-GB")
+        trace = traced(opened(context, Gateway(0, World(drones=drones, waiting=100))))
+        rendering, whole = rendering_ms(trace), busy_ms_per_frame(trace)
+        for what, times in [("script of a frame", ms_of(trace, "FireAnimationFrame")), ("script, layout and paint of a frame", rendering),
+                            ("the same and all else between two frames", whole)]:
+            print(f"# {drones:,} drones: {what}: p50 {statistics.median(times or [0]):.1f} ms, p95 {p95(times):.1f} ms ({len(times)} frames in {TRACE_SEC} s)", flush=True)
+        if drones == 1000:
+            checks.check(f"1,000 drones: script and paint under {FRAME_MAX_MS} ms a frame at p95", p95(rendering) < FRAME_MAX_MS, p95(rendering))
+        checks.check(f"{drones:,} drones: everything under {WHOLE_FRAME_MAX_MS} ms a frame at p95", p95(whole) < WHOLE_FRAME_MAX_MS, p95(whole))
+        context.close()
 
 
 def traced(page: Page) -> list[dict]:

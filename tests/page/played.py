@@ -19,6 +19,7 @@ def is_live(page: Page) -> bool:
 def opened(context: BrowserContext, gateway: Gateway, query: str = "") -> Page:
     """A new tab that shows the stream."""
     page = context.new_page()
+    context.on("close", lambda _: setattr(gateway, "is_still", True))  # later checks need the processor
     page.goto(f"{gateway.url}/dashboard{query}", wait_until="load")
     wait_for(lambda: is_live(page) and page.locator("#map-box").get_attribute("data-state") != "loading", LIVE_SEC, page)
     return page
@@ -86,15 +87,20 @@ def look_at_map(checks: Checks, browser: Browser) -> None:
     steps = page.locator("#detail .steps li")
     checks.check("an order shows its whole history", wait_for(lambda: steps.count() >= 1, 3, page), steps.count())
 
+    page.get_by_role("button", name="Legend").click()
+    legend = page.locator("#legend").inner_text()
+    checks.check("a legend explains the signs", all(sign in legend for sign in ("battery left", "‖3", "+1", "P 40", "destination", "no flying")), legend)
+    page.screenshot(path=str(LOGS / "page-legend.png"))
+    page.keyboard.press("Escape")
     speaks_both(checks, page, "the map, an order")
 
     rows = page.get_by_test_id("drone-row")
     page.locator("[data-filter=busy]").click()
     checks.check("a filter takes away those in this state", wait_for(lambda: 0 < rows.count() < 18, 3, page), rows.count())
     page.locator("[data-filter=busy]").click()
-    page.locator("#search").fill("nothing like this")
-    checks.check("a search without result says so", wait_for(lambda: "Nothing matches" in text_of(page, "#orders-empty"), 3, page))
-    page.locator("#search").fill("")
+    page.locator("#orders-search").fill("nothing like this")
+    checks.check("a search without result says so", wait_for(page.locator("#orders-none").is_visible, 3, page) and rows.count() == 18)
+    page.locator("#orders-search").fill("")
     page.get_by_role("button", name="Italiano").click()
     checks.check("it speaks Italian", "In attesa" in text_of(page, ".counters") and page.locator("html").get_attribute("lang") == "it")
     page.reload()
@@ -187,6 +193,20 @@ def look_at_no_fly(checks: Checks, browser: Browser) -> None:
     page.get_by_role("button", name="Italiano").click()
     checks.check("in Italian, too", wait_for(lambda: key.inner_text() == "divieto di volo", 3, page), key.inner_text())
     context.close()
+
+
+def painted(page: Page, layer: str, colour: str = "accent") -> dict:
+    """The pixels of a layer of the map that have this colour: their `count`, their `height`, and their `right` end on the page."""
+    return page.evaluate("""([layer, colour]) => {
+      const canvas = document.getElementById(layer);
+      const wanted = parseInt(getComputedStyle(canvas).getPropertyValue(`--${colour}`).slice(1) + "ff", 16);
+      const pixels = new DataView(canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height).data.buffer);
+      let [count, first, last, right] = [0, 0, 0, 0];
+      for (let at = 0; at < pixels.byteLength / 4; at += 1) {
+        if (pixels.getUint32(at * 4) === wanted) [count, first, last, right] = [count + 1, first || at, at, Math.max(right, at % canvas.width)];
+      }
+      return { count, height: (last - first) / canvas.width, right: right + canvas.getBoundingClientRect().left };
+    }""", [layer, colour])
 
 
 def view_of(page: Page) -> str:

@@ -1,4 +1,4 @@
-"""A gateway that plays a synthesised stream: the dashboard's files, `/events`, `/stats`, `/zones`, from one seed.
+"""A gateway that plays a synthesised stream: the dashboard's files, `/events`, `/stats`, `/zones`, `/playback`, from one seed.
 
 For looks at the page that need what a demo has not: a thousand drones, a break on command, an empty system.
 
@@ -26,6 +26,7 @@ ROWS = COLS = 2
 SLOTS = 2  # of each charge point
 TICK_SEC = 0.1  # time between frames of the stream
 KEPT_FRAMES = 600
+RECORDED_DRONES_MAX = 100  # a larger fleet has no playback here
 STEP_KM = 0.06  # per tick
 KM_PER_DEGREE = 111.195
 
@@ -48,10 +49,11 @@ def zones() -> dict:
 class World:
     """Drones that deliver orders for ever. The same seed gives the same flights."""
 
-    def __init__(self, drones: int, waiting: int, seed: int = 7) -> None:
+    def __init__(self, drones: int, waiting: int, seed: int = 7, busy_of_ten: int = 7) -> None:
         self.chance = random.Random(seed)
         self.now = time.time()
         self.made = 0
+        self.busy_of_ten = busy_of_ten
         self.drones: dict[str, dict] = {}
         self.orders: dict[str, dict] = {}
         self.delivered = 0
@@ -61,7 +63,7 @@ class World:
         for _ in range(waiting):
             self._order(self.now - self.chance.random() * 60)
         for number, drone in enumerate(self.drones.values()):
-            if number % 10 < 7:
+            if number % 10 < busy_of_ten:
                 self._assign(drone, self._order(self.now - self.chance.random() * 90))
         for age in range(0, 3000, 12) if drones else ():
             self._past(self.now - 30 - age)
@@ -71,7 +73,7 @@ class World:
         return {"lat": BOUNDS["lat_min"] + 0.18 * (0.06 + 0.88 * part()), "lon": BOUNDS["lon_min"] + 0.23 * (0.06 + 0.88 * part())}
 
     def _drone(self, number: int) -> dict:
-        status = ("busy", "busy", "busy", "busy", "busy", "busy", "busy", "idle", "charging", "retiring")[(number - 1) % 10]
+        status = (["busy"] * self.busy_of_ten + ["idle"] * (8 - self.busy_of_ten) + ["charging", "retiring"])[(number - 1) % 10]
         zone = self.zones["zones"][number % 4]
         at_charge = status in ("charging", "idle")
         kind = ("light", "medium", "heavy")[number % 3]
@@ -181,6 +183,7 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.generation = 0
         self.head = 0
         self.frames: list[str] = []
+        self.recording: dict[int, dict] = {}
         self.lock = threading.Condition()
         self.is_still = is_still
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -210,6 +213,13 @@ class Gateway(http.server.ThreadingHTTPServer):
             with self.lock:
                 drones, orders = self.world.step(time.time())
                 self._push(drones, orders)
+                self._record()
+
+    def _record(self) -> None:
+        world, at = self.world, int(self.world.now)
+        if at not in self.recording and len(world.drones) <= RECORDED_DRONES_MAX:
+            self.recording[at] = {"at": at, "deliveries": world.stats()["deliveries"], "drones": [dict(one) for one in world.drones.values()]}
+            self.recording.pop(at - 900, None)
 
     def _push(self, drones: list, orders: list) -> None:
         at = self.world.now
@@ -250,6 +260,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         elif path.path in ("/stats", "/zones"):
             with self.server.lock:
                 self._json(self.server.world.stats() if path.path == "/stats" else self.server.world.zones)
+        elif path.path == "/playback":
+            with self.server.lock:
+                self._json({"frames": list(self.server.recording.values())})
         elif path.path.startswith("/deliveries/"):
             with self.server.lock:
                 self._json(self.server.world.orders.get(path.path.split("/")[-1]))

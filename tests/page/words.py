@@ -22,7 +22,8 @@ TEXTS = """() => {
 # Names, ids and figures with units, which are the same in every language. The end of an id has six characters, sometimes letters only.
 DATA = re.compile(r"(?:drone-0+|kvstore_[a-z]|gateway_0|zone 0|zones_config|\bz0|\bp00|\b[0-9a-f-]*0[0-9a-f-]*\b|\b[a-f]{6}\b|(?<=0)\s*(?:ms|s|min|h|d|kg|km|m|/s)\b)")
 # Words that are the same in both languages.
-ALIKE = {"DroneDispatch", "Drone", "Cluster", "Hint", "RabbitMQ", "dispatcher", "drones", "bus"}
+ALIKE = {"DroneDispatch", "CSV", "JSON", "Drone", "Cluster", "Hint", "RabbitMQ", "dispatcher", "drones", "bus"}
+DECIMAL_POINT = re.compile(r"(?<![.0])0+\.(?:00?|0000)(?![.0])")  # neither thousands nor an IP address
 KEY = re.compile(r"[a-z]+(?:\.[A-Za-z0-9]+)+")
 
 
@@ -38,6 +39,8 @@ def speaks_both(checks: Checks, page: Page, what: str) -> None:
 
     # Tables and cards are updated with their next figures.
     checks.check(f"{what}: no text stays English in Italian", wait_for(all_translated, 5, page), same[:8])
+    points = [text for text in texts(page) if DECIMAL_POINT.search(text)]
+    checks.check(f"{what}: numbers have the Italian form", not points, points[:8])
     names = [text for text in english | texts(page) if KEY.fullmatch(text)]
     checks.check(f"{what}: every text has its words", not names, names[:8])
     page.get_by_role("button", name="English").click()

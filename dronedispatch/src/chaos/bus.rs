@@ -57,15 +57,6 @@ impl Bus for SwitchedBus {
     fn connected(&self) -> bool {
         *self.passage.borrow() != Passage::Cut && self.inner.connected()
     }
-
-    async fn has_subscriber(&self, topic: &Topic) -> Option<bool> {
-        let passes = matches!(*self.passage.borrow(), Passage::Open | Passage::Slow);
-        if passes {
-            self.inner.has_subscriber(topic).await
-        } else {
-            None
-        }
-    }
 }
 
 struct SwitchedSubscription {

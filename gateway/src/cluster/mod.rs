@@ -19,6 +19,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Router, routing::post};
+use domain::keys;
 use http::header::CONTENT_TYPE;
 use http::{StatusCode, Uri};
 use kv_api::RawValue;
@@ -235,8 +236,14 @@ fn explain_path(path: &str) -> Result<String, ApiError> {
         };
         refused.with("field", "key")
     })?;
+    // The public entrance shows only values that its API shows anyway. Other keys belong to the KV's own users.
+    let is_public = key == keys::ZONES_CONFIG || keys::delivery_id(&key).or(keys::drone_id(&key)).is_some();
+    let query = if is_public { "?values=true" } else { "" };
     // A colon is safe in a path, and most keys here contain one.
-    Ok(format!("/explain/{}", kv_api::encode_key(&key).replace("%3A", ":")))
+    Ok(format!(
+        "/explain/{}{query}",
+        kv_api::encode_key(&key).replace("%3A", ":")
+    ))
 }
 
 fn json_answer(status: StatusCode, body: Bytes) -> Response {
@@ -279,6 +286,17 @@ mod tests {
             assert_eq!(asked(raw), Err(status), "{raw}");
         }
         assert_eq!(asked(&"k".repeat(kv_api::MAX_KEY_BYTES + 1)), Err(422));
+    }
+
+    #[test]
+    fn only_public_records_come_with_their_values() {
+        let has_values = |raw: &str| explain_path(&format!("{KEYS_PATH}{raw}")).unwrap().contains('?');
+        assert!(["delivery:1", "drone%3A1", "zones_config"].into_iter().all(has_values));
+        assert!(
+            !["idem:1", "mine", "mine%3Fvalues=true", "zones_config2"]
+                .into_iter()
+                .any(has_values)
+        );
     }
 
     proptest! {

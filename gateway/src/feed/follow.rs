@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bus::{Bus, Topic};
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX};
 use kv_api::RawValue;
 use kv_client::{Change, Kv, KvError, OpResult, Version, WatchEvent, op};
@@ -22,17 +21,10 @@ use crate::zones::{Zones, with_zone};
 const RELOAD_PAUSE: Duration = Duration::from_millis(500);
 
 /// How often viewers get the state of the KV cluster.
-const CLUSTER_EVERY: Duration = Duration::from_secs(2);
+const CLUSTER_EVERY: Duration = Duration::from_secs(1);
 
-/// Reads the state of the KV cluster, and whether anybody takes the orders of `requests`, while there are viewers, until `shutdown`.
-pub(crate) async fn follow_cluster(
-    kv: Kv,
-    (bus, requests): (Arc<dyn Bus>, Topic),
-    feed: Arc<Feed>,
-    clock: Clock,
-    beat: Heartbeat,
-    shutdown: Shutdown,
-) {
+/// Reads the state of the KV cluster, and whether a dispatcher runs, while there are viewers, until `shutdown`.
+pub(crate) async fn follow_cluster(kv: Kv, feed: Arc<Feed>, clock: Clock, beat: Heartbeat, shutdown: Shutdown) {
     beat.ok();
     while shutdown.sleep(CLUSTER_EVERY).await {
         if !feed.has_viewers() {
@@ -40,7 +32,7 @@ pub(crate) async fn follow_cluster(
             continue;
         }
         let (answer, dispatching) = tokio::select! {
-            answers = async { tokio::join!(kv.cluster(), bus.has_subscriber(&requests)) } => answers,
+            answers = async { tokio::join!(kv.cluster(), is_dispatching(&kv)) } => answers,
             () = shutdown.stopped() => return,
         };
         match &answer {
@@ -56,6 +48,12 @@ pub(crate) async fn follow_cluster(
             dispatching,
         });
     }
+}
+
+/// Whether a dispatcher has renewed its key lately; `None` when the KV does not answer in time.
+async fn is_dispatching(kv: &Kv) -> Option<bool> {
+    let found = tokio::time::timeout(CLUSTER_EVERY, kv.get::<Value>(keys::DISPATCHER_ALIVE)).await;
+    Some(found.ok()?.ok()?.is_some())
 }
 
 /// Follows the drones until `shutdown`.

@@ -96,6 +96,12 @@ impl Feed {
         self.lock().mirror.latencies(now)
     }
 
+    /// Calls `read` with the records of all drones. `None` until they have been read from the KV.
+    pub(crate) fn with_drones<T>(&self, read: impl FnOnce(&[&Map<String, Value>]) -> T) -> Option<T> {
+        let inner = self.lock();
+        inner.mirror.is_whole().then(|| read(&inner.mirror.drones()))
+    }
+
     fn lock(&self) -> MutexGuard<'_, Inner> {
         // Every operation leaves the state consistent, so a poisoned lock is still good.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)

@@ -70,7 +70,7 @@ mod tests {
         let config: Config = settings::try_parse_from(["gateway"]).unwrap();
         let view = cluster::routes(ClusterView::new(&config).unwrap(), crate::clock::system_clock());
         let others = with_common_routes(view, Tasks::new(Shutdown::new()), Metrics::new("test"), 0);
-        let own = routes::routes(page::Home::new(None, "").unwrap());
+        let own = routes::routes(page::Pages::new(None, "").unwrap());
         let mut served = &served(&own) | &served(&others);
         // The page and its files are no API.
         served.retain(|call| call != "GET /" && !call.starts_with("GET /dashboard"));

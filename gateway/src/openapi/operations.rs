@@ -12,6 +12,14 @@ pub(super) fn paths() -> Value {
     json!({
         "/deliveries": {"get": list_deliveries(), "post": create_delivery()},
         "/deliveries/{id}": {"get": get_delivery(), "delete": cancel_delivery()},
+        "/deliveries/{id}/route": {"get": Operation::new("getRoute", "deliveries", "A parcel's way round the no-fly zones")
+            .with(id("01a1fcdb-cf0a-747f-8ff7-325d53dafb5d"))
+            .json(200, "The way, for the zones as they are now", named("Route"))
+            .done(&[404, 422])},
+        "/track/{id}": {"get": Operation::new("trackDelivery", "deliveries", "One delivery, for its customer")
+            .with(id("01a1fcdb-cf0a-747f-8ff7-325d53dafb5d"))
+            .body(200, "A page with status, map and expected time", "text/html", json!({"type": "string"}))
+            .done(&[404])},
         "/drones": {"get": Operation::new("listDrones", "fleet", "All drones")
             .json(200, "The fleet", named("Drones"))
             .done(&[])},
@@ -26,6 +34,10 @@ pub(super) fn paths() -> Value {
             .json(200, "The figures", named("Stats"))
             .done(&[])},
         "/events": {"get": events()},
+        "/playback": {"get": Operation::new("getPlayback", "watching", "The fleet and the counts at a moment of the last 15 minutes")
+            .with(json!({"name": "at", "in": "query", "description": "Unix seconds; by default the oldest moment", "schema": {"type": "number"}}))
+            .json(200, "The frame that shows the moment, or else the oldest, and some that follow", named("Playback"))
+            .done(&[422])},
         "/cluster": {"get": Operation::new("getCluster", "cluster", "What the KV, the load balancer and RabbitMQ say of themselves")
             .json(200, "Each source's word, or why there is none", named("Cluster"))
             .done(&[])},
@@ -34,7 +46,7 @@ pub(super) fn paths() -> Value {
             .done(&[])},
         "/cluster/keys/{key}": {"get": Operation::new("explainKey", "cluster", "What each node of the KV has of a key")
             .with(key())
-            .json(200, "kvfront's answer to `GET /explain/{key}`", json!({"type": "object"}))
+            .json(200, "kvfront's answer to `GET /explain/{key}`, with the values for deliveries, drones and zones", json!({"type": "object"}))
             .done(&[422])},
         "/chaos": {"get": Operation::new("listChaos", "cluster", "What can be broken, and how it is; 404 unless the system runs with `CHAOS=1`")
             .json(200, "The services", named("Chaos"))

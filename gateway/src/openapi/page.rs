@@ -38,13 +38,16 @@ fn page(document: &Value) -> String {
     let _ = write!(
         out,
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
-         <title>{title} API</title><link rel=\"stylesheet\" href=\"/dashboard/style.css\"></head><body><main>\
-         <h1>{title} API {}</h1><p>{}</p><p>{}</p><p>For programs: <a href=\"/openapi.json\">openapi.json</a></p>\n",
+         <title>{title} API</title><link rel=\"stylesheet\" href=\"/dashboard/style.css\">\
+         <link rel=\"stylesheet\" href=\"/dashboard/docs.css\"></head><body><main class=\"manual\">\
+         <h1>{title} API {}</h1><p>{}</p><p>{}</p>\
+         <p><a href=\"/dashboard\">Dashboard</a> · For programs: <a href=\"/openapi.json\">openapi.json</a></p>\n",
         Html(&info["version"]),
-        Html(&info["summary"]),
-        Html(&info["description"]),
+        Prose(&info["summary"]),
+        Prose(&info["description"]),
     );
-    out.push_str("<h2>Errors of any call</h2>\n<table><tbody>\n");
+    write_contents(&mut out, document);
+    out.push_str("<h2 id=\"errors\">Errors of any call</h2>\n<table><tbody>\n");
     // `/health` has no errors of its own.
     let of_any = &document["paths"]["/health"]["get"]["responses"];
     for (status, response) in fields(of_any).filter(|(_, response)| is_error(response)) {
@@ -52,22 +55,45 @@ fn page(document: &Value) -> String {
     }
     out.push_str("</tbody></table>\n");
     for tag in document["tags"].as_array().into_iter().flatten() {
-        let _ = writeln!(out, "<h2>{}</h2>", Html(&tag["description"]));
-        for (path, operations) in fields(&document["paths"]) {
-            for (method, operation) in fields(operations) {
-                if operation["tags"][0] == tag["name"] {
-                    write_operation(&mut out, document, (path, method), operation, of_any);
-                }
-            }
+        let _ = writeln!(out, "<h2>{}</h2>", Prose(&tag["description"]));
+        for (path, method, operation) in operations_of(document, tag) {
+            write_operation(&mut out, document, (path, method), operation, of_any);
         }
     }
-    out.push_str("<h2>Shapes</h2>\n");
+    out.push_str("<h2 id=\"shapes\">Shapes</h2>\n");
     for (name, schema) in fields(&document["components"]["schemas"]) {
         let _ = writeln!(out, "<h3 id=\"{0}\">{0}</h3>", Escaped(name));
         write_schema(&mut out, schema);
     }
     out.push_str("</main></body></html>\n");
     out
+}
+
+/// Path, method and description of the operations under a tag.
+fn operations_of<'a>(document: &'a Value, tag: &Value) -> Vec<(&'a str, &'a str, &'a Value)> {
+    let all = fields(&document["paths"]).flat_map(|(path, operations)| {
+        fields(operations).map(|(method, operation)| (path.as_str(), method.as_str(), operation))
+    });
+    all.filter(|(.., operation)| operation["tags"][0] == tag["name"])
+        .collect()
+}
+
+fn write_contents(out: &mut String, document: &Value) {
+    out.push_str(
+        "<nav aria-label=\"Contents\"><h2>Contents</h2><ul><li><a href=\"#errors\">Errors of any call</a></li>\n",
+    );
+    for tag in document["tags"].as_array().into_iter().flatten() {
+        let _ = write!(out, "<li>{}<ul>", Prose(&tag["description"]));
+        for (path, method, operation) in operations_of(document, tag) {
+            let (id, call) = (
+                Html(&operation["operationId"]),
+                format!("{} {path}", method.to_uppercase()),
+            );
+            let _ = write!(out, "<li><a href=\"#{id}\">{}</a></li>", Escaped(&call));
+        }
+        out.push_str("</ul></li>\n");
+    }
+    out.push_str("<li><a href=\"#shapes\">Shapes</a></li></ul></nav>\n");
 }
 
 fn write_operation(
@@ -83,9 +109,12 @@ fn write_operation(
         Html(&operation["operationId"]),
         Escaped(&method.to_uppercase()),
         Escaped(path),
-        Html(&operation["summary"]),
+        Prose(&operation["summary"]),
     );
-    out.push_str("<table><thead><tr><th>Takes</th><th></th><th></th></tr></thead><tbody>\n");
+    out.push_str("<table><tbody>\n");
+    if operation["parameters"].get(0).is_some() || operation.get("requestBody").is_some() {
+        out.push_str("<tr><th colspan=\"3\">Takes</th></tr>\n");
+    }
     for parameter in operation["parameters"].as_array().into_iter().flatten() {
         let _ = writeln!(
             out,
@@ -93,7 +122,7 @@ fn write_operation(
             Html(&parameter["name"]),
             Html(&parameter["in"]),
             kind(&parameter["schema"]),
-            Html(&parameter["description"]),
+            Prose(&parameter["description"]),
         );
     }
     let body = &operation["requestBody"]["content"]["application/json"]["schema"];
@@ -106,7 +135,7 @@ fn write_operation(
             Escaped(&example.to_string())
         );
     }
-    out.push_str("</tbody><thead><tr><th>Answers</th><th></th><th></th></tr></thead><tbody>\n");
+    out.push_str("<tr><th colspan=\"3\">Answers</th></tr>\n");
     for (status, response) in fields(&operation["responses"]) {
         if !is_error(response) || of_any.get(status).is_none() {
             write_response(out, document, status, response);
@@ -139,7 +168,7 @@ fn write_response(out: &mut String, document: &Value, status: &str, response: &V
             media_type
         }),
         kind(schema),
-        Html(&response["description"]),
+        Prose(&response["description"]),
     );
 }
 
@@ -154,7 +183,7 @@ fn write_schema(out: &mut String, schema: &Value) {
             Escaped(name),
             if must { "" } else { " (optional)" },
             kind(field),
-            Html(&field["description"]),
+            Prose(&field["description"]),
         );
     }
     out.push_str("</tbody></table>\n");
@@ -203,6 +232,22 @@ fn name_of(schema: &Value) -> Option<&str> {
 
 /// A value as text of a page: nothing for null, texts without quotes.
 struct Html<'a>(&'a Value);
+
+/// A description, whose parts between backticks become code. The document uses no other Markdown.
+struct Prose<'a>(&'a Value);
+
+impl std::fmt::Display for Prose<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut parts = self.0.as_str().unwrap_or_default().split('`').map(Escaped).enumerate();
+        parts.try_for_each(|(index, part)| {
+            if index % 2 == 0 {
+                part.fmt(f)
+            } else {
+                write!(f, "<code>{part}</code>")
+            }
+        })
+    }
+}
 
 /// Text that cannot become markup.
 struct Escaped<'a>(&'a str);
@@ -259,6 +304,10 @@ mod tests {
 
     #[test]
     fn text_does_not_become_markup() {
+        assert_eq!(
+            Prose(&json!("<a> `<b>`")).to_string(),
+            "&lt;a&gt; <code>&lt;b&gt;</code>"
+        );
         assert_eq!(Html(&json!("<b>&\"")).to_string(), "&lt;b&gt;&amp;&quot;");
         assert_eq!(
             kind(&json!({"type": "integer", "minimum": 1, "maximum": 9})),

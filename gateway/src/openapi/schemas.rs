@@ -8,6 +8,8 @@ use domain::priority::{PRIORITY_NUMBER_MAX, Priority};
 use serde_json::{Value, json};
 use service::http::openapi::{error, named};
 
+use crate::playback::{ANSWER_FRAMES_MAX, DRONE_FIELDS};
+
 pub(super) fn all() -> Value {
     json!({
         "Point": point(),
@@ -15,6 +17,8 @@ pub(super) fn all() -> Value {
         "Order": order(),
         "Delivery": delivery(),
         "Deliveries": list(named("Delivery"), true),
+        "Route": route(),
+        "Playback": playback(),
         "Drone": drone(),
         "Drones": list(named("Drone"), false),
         "Zones": zones(),
@@ -236,6 +240,32 @@ fn bound() -> Value {
                 "description": "mean_sec / lower_bound_sec - 1; null when there was none, and when drones fly faster than SPEED_BASE_KMH and TIME_SCALE say"},
         },
     })
+}
+
+fn route() -> Value {
+    json!({
+        "type": "object",
+        "required": ["km", "points"],
+        "properties": {
+            "km": {"type": "number", "description": "Its length, kilometres"},
+            "points": {"type": "array", "items": named("Point"), "description": "The origin, the corners, the destination"},
+        },
+    })
+}
+
+fn playback() -> Value {
+    let drones = format!("Each with `{}`, where its record has them", DRONE_FIELDS.join("`, `"));
+    let frame = json!({
+        "type": "object",
+        "required": ["at", "deliveries", "drones"],
+        "properties": {
+            "at": moment("When it was taken"),
+            "deliveries": stats()["properties"]["deliveries"],
+            "drones": {"type": "array", "items": {"type": "object"}, "description": drones},
+        },
+    });
+    let frames = json!({"type": "array", "maxItems": ANSWER_FRAMES_MAX, "items": frame, "description": "Oldest first, each with `at`, `deliveries` and `drones`"});
+    json!({"type": "object", "required": ["frames"], "properties": {"frames": frames}})
 }
 
 fn stats() -> Value {

@@ -9,5 +9,6 @@ mod cancelling;
 mod cluster;
 mod events;
 mod orders;
+mod playback;
 mod reads;
 mod world;

@@ -4,18 +4,25 @@
 
 use axum::extract::State;
 use futures_util::future::join_all;
-use kv_api::Version;
+use kv_api::{RawValue, Version};
 use register::hashing::partition_of;
 use register::message::{List, PageRecord};
 use register::{Ballot, Key};
-use serde::Serialize;
-use service::http::{ApiError, Json};
+use serde::{Deserialize, Serialize};
+use service::http::{ApiError, Json, Query};
 
 use super::Api;
 use super::admin::state_of;
 use super::errors::{not_started, rule_error};
 use super::kv::PathKey;
 use crate::front::Front;
+
+#[derive(Debug, Deserialize)]
+pub(super) struct ExplainQuery {
+    /// Whether each copy comes with its value.
+    #[serde(default)]
+    values: bool,
+}
 
 /// What is known of a key.
 #[derive(Debug, Serialize)]
@@ -52,6 +59,9 @@ struct NodeCopy {
     deleted: bool,
     /// Bytes of the value as JSON.
     value_bytes: Option<usize>,
+    /// The value, if it was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<Box<RawValue>>,
     /// The home for which this node keeps it as a hint.
     hint_for: Option<String>,
     /// Why it did not answer.
@@ -62,7 +72,11 @@ struct NodeCopy {
     ballot: Option<Ballot>,
 }
 
-pub(super) async fn explain(State(api): State<Api>, PathKey(name): PathKey) -> Result<Json<Explained>, ApiError> {
+pub(super) async fn explain(
+    State(api): State<Api>,
+    PathKey(name): PathKey,
+    Query(query): Query<ExplainQuery>,
+) -> Result<Json<Explained>, ApiError> {
     kv_api::check_key(&name).map_err(|e| rule_error(&e))?;
     let front = api.front();
     let _permit = front.admit(1).await.map_err(|e| not_started(&e))?;
@@ -70,7 +84,7 @@ pub(super) async fn explain(State(api): State<Api>, PathKey(name): PathKey) -> R
     let preference = front.ring.preference(&key);
     let asked = preference.nodes.iter().enumerate().map(|(rank, &node)| {
         let role = if rank < preference.homes { "home" } else { "spare" };
-        copy_of(front, &key, node, role)
+        copy_of(front, &key, node, role, query.values)
     });
     let mut nodes = join_all(asked).await;
     let newest = nodes.iter().filter_map(|copy| copy.ballot).max();
@@ -92,7 +106,7 @@ pub(super) async fn explain(State(api): State<Api>, PathKey(name): PathKey) -> R
 }
 
 /// Asks one node.
-async fn copy_of(front: &Front, key: &Key, node: usize, role: &'static str) -> NodeCopy {
+async fn copy_of(front: &Front, key: &Key, node: usize, role: &'static str, with_value: bool) -> NodeCopy {
     let backend = &front.ring.backends()[node];
     let mut copy = NodeCopy {
         name: backend.name.to_string(),
@@ -104,12 +118,13 @@ async fn copy_of(front: &Front, key: &Key, node: usize, role: &'static str) -> N
         written_at: None,
         deleted: false,
         value_bytes: None,
+        value: None,
         hint_for: None,
         error: None,
         ballot: None,
     };
     match held(front, key, node).await {
-        Ok(Some(record)) => copy.take(record),
+        Ok(Some(record)) => copy.take(record, with_value),
         Ok(None) => {}
         Err(reason) => {
             copy.has = "unknown";
@@ -134,7 +149,7 @@ async fn held(front: &Front, key: &Key, node: usize) -> Result<Option<PageRecord
 }
 
 impl NodeCopy {
-    fn take(&mut self, record: PageRecord) {
+    fn take(&mut self, record: PageRecord, with_value: bool) {
         self.hint_for = record.hint_for.map(|home| home.to_string());
         // Without a state there is a mere promise.
         let Some(state) = record.held.state else { return };
@@ -142,6 +157,10 @@ impl NodeCopy {
         self.version = Some(state.version.into());
         self.written_at = Some(state.version.time.unix_sec());
         self.deleted = state.value.is_none();
-        self.value_bytes = state.value.map(|value| value.len());
+        self.value_bytes = state.value.as_ref().map(|value| value.len());
+        self.value = state
+            .value
+            .filter(|_| with_value)
+            .and_then(|value| RawValue::from_string(value.to_string()).ok());
     }
 }

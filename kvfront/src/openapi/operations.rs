@@ -29,6 +29,7 @@ pub(super) fn paths() -> Value {
         "/explain/{key}": {"get": Operation::new("explainKey", "cluster", "What each node of a key's list has of it")
             .about("A look at what the nodes hold, no read: what fewer than `quorum` nodes hold may still come to nothing.")
             .with(key())
+            .with(json!({"name": "values", "in": "query", "description": "Show each copy's value", "schema": {"type": "boolean", "default": false}}))
             .json(200, "The key's journey", named("Explained"))
             .done(&[422])},
         "/health": {"get": Operation::new("getHealth", SERVICE_TAG, "Whether the process answers")

@@ -190,6 +190,7 @@ fn explained() -> Value {
         "value_bytes": or_null(count("Bytes of the value as JSON")),
         "hint_for": text_or_null("The home for which it keeps its copy"),
     }));
+    copy["properties"]["value"] = json!({"description": "With `values=true`: the value it has"});
     copy["properties"]["error"] = text("Why it did not answer");
     whole(json!({
         "key": text("The key"),

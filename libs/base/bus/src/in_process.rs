@@ -4,7 +4,6 @@
 //! with it.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use async_trait::async_trait;
@@ -85,7 +84,6 @@ impl Bus for InProcess {
             Fanout::Work => self.queues.work(topic),
             Fanout::Broadcast => self.queues.add_subscriber(topic),
         };
-        queue.subscribers.fetch_add(1, Ordering::Relaxed);
         Box::new(InProcessSubscription {
             queue,
             queues: Arc::clone(&self.queues),
@@ -96,11 +94,6 @@ impl Bus for InProcess {
 
     fn connected(&self) -> bool {
         !self.shutdown.is_cancelled()
-    }
-
-    async fn has_subscriber(&self, topic: &Topic) -> Option<bool> {
-        let subscribers = self.queues.work(topic).subscribers.load(Ordering::Relaxed);
-        self.connected().then_some(subscribers > 0)
     }
 }
 
@@ -167,7 +160,6 @@ struct Queue {
     limit: usize,
     messages: Mutex<VecDeque<Message>>,
     ready: Semaphore,
-    subscribers: AtomicUsize,
 }
 
 impl Queue {
@@ -184,7 +176,6 @@ impl Queue {
             limit,
             messages: Mutex::default(),
             ready: Semaphore::new(0),
-            subscribers: AtomicUsize::new(0),
         }
     }
 
@@ -253,12 +244,6 @@ impl InProcessSubscription {
             slot,
         };
         Delivery::new(body, redelivered, context, Box::new(acker))
-    }
-}
-
-impl Drop for InProcessSubscription {
-    fn drop(&mut self) {
-        self.queue.subscribers.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -167,11 +167,6 @@ pub trait Bus: Send + Sync + 'static {
 
     /// True while the broker is reachable.
     fn connected(&self) -> bool;
-
-    /// Whether a work topic has a subscriber. `None` when nobody can tell now.
-    async fn has_subscriber(&self, _topic: &Topic) -> Option<bool> {
-        None
-    }
 }
 
 /// A stream of deliveries. Dropping it returns the messages that were not yet taken from it. Deliveries that were taken

@@ -14,6 +14,9 @@ pub const DELIVERIES_INDEX: &str = "deliveries_index";
 /// Most ids that [`DELIVERIES_INDEX`] keeps: it must never become an ever-growing hot document.
 pub const DELIVERIES_INDEX_MAX: usize = 1_000;
 
+/// Key that exists while a dispatcher runs and reaches the KV. It expires a few seconds after the last one has stopped.
+pub const DISPATCHER_ALIVE: &str = "dispatcher_alive";
+
 /// Prefix of the delivery records; ids are UUIDv7, so key order is age order.
 pub const DELIVERY_PREFIX: &str = "delivery:";
 

@@ -183,12 +183,6 @@ impl Bus for Rabbit {
     fn connected(&self) -> bool {
         self.shared.link.borrow().as_ref().is_ok_and(|link| link.is_up())
     }
-
-    async fn has_subscriber(&self, topic: &Topic) -> Option<bool> {
-        let link = self.shared.link.borrow().clone().ok()?;
-        let asked = async { topology::has_consumer(&link.create_channel().await.ok()?, topic).await };
-        timeout(CONFIRM_TIMEOUT, asked).await.ok()?
-    }
 }
 
 impl Shared {

@@ -84,16 +84,6 @@ pub(super) async fn declare_for_subscriber(channel: &Channel, topic: &Topic) -> 
     Ok(queue.name().clone())
 }
 
-/// Whether somebody consumes from a work queue. `None` if the broker does not say, for example because there is no such queue yet.
-pub(super) async fn has_consumer(channel: &Channel, topic: &Topic) -> Option<bool> {
-    let options = QueueDeclareOptions {
-        passive: true,
-        ..QueueDeclareOptions::default()
-    };
-    let queue = channel.queue_declare(short(&topic.name), options, FieldTable::default());
-    Some(queue.await.ok()?.consumer_count() > 0)
-}
-
 async fn declare_dead(channel: &Channel, dead: &Topic) -> Result<(), String> {
     let arguments = table([
         ("x-queue-type", text("classic")),

@@ -29,24 +29,6 @@ pub(crate) async fn a_message_published_is_consumed_once_and_gone_after_ack(fixt
     delivery.ack().await;
 }
 
-pub(crate) async fn a_work_topic_knows_whether_it_has_a_subscriber(fixture: Fixture) {
-    async fn becomes(fixture: &Fixture, topic: &Topic, expected: bool) {
-        let known = async {
-            while fixture.bus.has_subscriber(topic).await != Some(expected) {
-                tokio::task::yield_now().await;
-            }
-        };
-        timeout(SOON, known).await.unwrap();
-    }
-    let (bus, topic) = (&fixture.bus, fixture.work());
-    bus.publish(&topic, body(1)).await.unwrap();
-    becomes(&fixture, &topic, false).await;
-    let subscription = bus.subscribe(&topic, 1).await;
-    becomes(&fixture, &topic, true).await;
-    drop(subscription);
-    becomes(&fixture, &topic, false).await;
-}
-
 pub(crate) async fn what_a_message_is_on_behalf_of_goes_along(fixture: Fixture) {
     let (bus, topic) = (&fixture.bus, fixture.work());
     let parent = b"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";

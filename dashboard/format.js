@@ -1,0 +1,70 @@
+// Figures, times and names as people read them, in the language of the page.
+
+import { addWords, isWord, locale, number, t, zoneName } from "/dashboard/i18n.js";
+
+addWords({
+  "days": ["{count} d", "{count} g"],
+  "point": ["{lat}, {lon}", "{lat}; {lon}"],
+  "reason.out_of_area": ["outside the area that is served", "fuori dall’area servita"],
+  "reason.no_fly_zone": ["in a no-fly zone", "in una zona con divieto di volo"],
+  "reason.out_of_range": ["too far for any drone", "troppo lontano per ogni drone"],
+  "reason.drone_lost": ["its drone was lost", "il suo drone è andato perso"],
+  "waits.free": ["no {type} drone free; next in {sec} s", "nessun drone {type} libero; il prossimo tra {sec} s"],
+  "waits.service": ["no {type} drone in service", "nessun drone {type} in servizio"],
+  "waits.near": ["no {type} drone near; one that is {km} km away may come {sec} s after the order", "nessun drone {type} vicino; uno a {km} km può partire {sec} s dopo l’ordine"],
+  "waits.battery": ["no {type} drone with enough battery; one has to charge first", "nessun drone {type} con batteria sufficiente; uno deve prima ricaricarsi"],
+  "waits.turn": ["its turn has come", "è il suo turno"],
+});
+
+/** The sentences of `waits_for`, as dispatcher/src/outlook.rs writes them. */
+const WAITS = {
+  "waits.free": /^no (?<type>\w+) drone free; next in (?<sec>\d+) s$/,
+  "waits.service": /^no (?<type>\w+) drone in service$/,
+  "waits.near": /^no (?<type>\w+) drone near; one that is (?<km>\d+) km away may come (?<sec>[\d.]+) s/,
+  "waits.battery": /^no (?<type>\w+) drone with enough battery/,
+  "waits.turn": /^its turn has come$/,
+};
+
+/** A number with its unit; a dash when there is none. */
+export const amount = (value, unit, decimals = 0) => (Number.isFinite(value) ? `${number(value, decimals)}${unit}` : "–");
+
+export const count = (value) => amount(value, "");
+export const rate = (value) => amount(value, "/s", 1);
+export const weight = (kg) => amount(kg, " kg", kg < 0.1 ? 3 : 1);
+export const point = (at) => (at ? t("point", { lat: number(at.lat, 4), lon: number(at.lon, 4) }) : "–");
+export const zone = (name) => (name ? zoneName({ name }) : t("outside"));
+export const reason = (code) => (isWord(`reason.${code}`) ? t(`reason.${code}`) : String(code));
+
+/** The end of an id. The beginning of a UUIDv7 is its time, which is the same for all orders of a minute. */
+export const shortId = (id) => String(id).slice(-6);
+
+export function age(seconds) {
+  if (!Number.isFinite(seconds)) return "–";
+  const s = Math.max(0, Math.round(seconds));
+  if (s < 60) return `${s} s`;
+  if (s < 3600) return `${Math.floor(s / 60)} min`;
+  if (s < 86_400) return `${Math.floor(s / 3600)} h`;
+  return t("days", { count: Math.floor(s / 86_400) });
+}
+
+/** A whole number of seconds as `m:ss`. */
+export const minutes = (seconds) => `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`;
+
+/** Unix seconds as the local time of day, with the date unless it is today. */
+export function clock(seconds) {
+  if (!Number.isFinite(seconds)) return "–";
+  const date = new Date(seconds * 1000);
+  return date.toDateString() === new Date().toDateString() ? date.toLocaleTimeString(locale()) : date.toLocaleString(locale());
+}
+
+/** An expected time: the time of day, and how long it is until then. */
+export const expected = (at, now) => `${clock(at)} · ${at - now < 1 ? t("detail.now") : t("detail.in", { age: age(at - now) })}`;
+
+/** Why an order waits. A sentence that is not known here is shown as it is. */
+export function waitsFor(sentence) {
+  for (const [key, pattern] of Object.entries(WAITS)) {
+    const found = pattern.exec(sentence);
+    if (found) return t(key, { ...found.groups, type: t(`type.${found.groups?.type}`) });
+  }
+  return String(sentence);
+}

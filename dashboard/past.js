@@ -1,0 +1,93 @@
+// A moment of the recording, with the interface of the store: map, tables and cards show either.
+
+import { OPEN } from "/dashboard/store.js";
+import { TRAIL, Tracks } from "/dashboard/tracks.js";
+
+const TRAIL_SEC = 3;
+const STEP_TIMES = ["assigned_at", "picked_up_at", "delivered_at", "cancelled_at", "failed_at"];
+
+/** An order as it stood at that time, by its history; null before it was placed. */
+function orderAt(order, at) {
+  if (order.timestamp > at) return null;
+  const history = (order.history ?? []).filter((step) => step.at <= at);
+  const { status, leg = null, drone_id = null } = history.length === (order.history?.length ?? 0) ? order : (history.at(-1) ?? { status: "pending" });
+  // Expectations are not recorded.
+  const then = { ...order, status, leg, drone_id, history, pickup_eta: undefined, delivery_eta: undefined, waits_for: undefined };
+  if (status !== "failed") then.reason = undefined;
+  for (const time of STEP_TIMES) if (then[time] > at) then[time] = undefined;
+  return then;
+}
+
+export class Past {
+  isLive = false;
+  drones = new Map();
+  orders = new Map();
+  open = new Map();
+  tracks = new Tracks();
+  orderChanges = 0;
+  at = 0; // Unix seconds
+  frame = null;
+  /** For each drone its slot, and its positions in this frame and in the next. */
+  flights = [];
+
+  /** @param {import("/dashboard/recording.js").Recording} recording */
+  constructor(recording) {
+    this.recording = recording;
+  }
+
+  get whole() {
+    return this.frame !== null;
+  }
+
+  get counts() {
+    return this.frame?.deliveries;
+  }
+
+  now() {
+    return this.at;
+  }
+
+  order(id) {
+    const order = this.recording.store.order(id);
+    return order && orderAt(order, this.frame?.at ?? this.at);
+  }
+
+  /** Moves every drone to where it was. Returns whether anything has changed. */
+  advance() {
+    const { tracks, recording: { frames } } = this;
+    const index = frames.findLastIndex((frame) => frame.at <= this.at);
+    if (index < 0 || (frames[index] === this.frame && this.at === this.drawnAt)) return false;
+    const [frame, next = frame] = frames.slice(index, index + 2);
+    if (frame !== this.frame) this.turnTo(frame, next);
+    this.drawnAt = this.at;
+    const span = next.at - frame.at || Infinity;
+    const part = (this.at - frame.at) / span;
+    const behind = Math.max(0, part - TRAIL_SEC / span);
+    for (const { slot, from, north, east } of this.flights) {
+      tracks.lat[slot] = tracks.trailLat[slot * TRAIL + 1] = from.lat + north * part;
+      tracks.lon[slot] = tracks.trailLon[slot * TRAIL + 1] = from.lon + east * part;
+      tracks.trailLat[slot * TRAIL] = from.lat + north * behind;
+      tracks.trailLon[slot * TRAIL] = from.lon + east * behind;
+    }
+    return true;
+  }
+
+  turnTo(frame, next) {
+    const { tracks, recording } = this;
+    const byId = (records) => new Map(records.map((record) => [record.id, record]));
+    this.frame = frame;
+    this.drones = byId(frame.drones);
+    this.orders = byId([...recording.orders, ...recording.store.orders.values()].map((order) => orderAt(order, frame.at)).filter(Boolean));
+    this.open = byId([...this.orders.values()].filter(({ status }) => OPEN.has(status)));
+    this.orderChanges += 1;
+    const later = byId(next.drones);
+    this.flights = frame.drones.filter(({ pos }) => pos).map(({ id, pos: from }) => {
+      const to = later.get(id)?.pos ?? from;
+      const [north, east] = [to.lat - from.lat, to.lon - from.lon];
+      const slot = tracks.slots.get(id) ?? tracks.put(id, from.lat, from.lon, frame.at);
+      tracks.trailLength[slot] = north || east ? 2 : 0;
+      tracks.turn(slot, north, east);
+      return { slot, from, north, east };
+    });
+  }
+}

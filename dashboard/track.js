@@ -1,0 +1,82 @@
+// `/track/ID`: one order, for its customer. It asks only for this order and its drone, not for the stream with everybody's orders.
+
+import { CardBody, orderFacts, orderSteps } from "/dashboard/card.js";
+import { byId, setText } from "/dashboard/dom.js";
+import { clock, expected } from "/dashboard/format.js";
+import { addWords, onLanguage, t, translate } from "/dashboard/i18n.js";
+import { LiveMap } from "/dashboard/map.js";
+import { cached, orderPath, request } from "/dashboard/request.js";
+import { OPEN, Store } from "/dashboard/store.js";
+
+addWords({
+  "track.loading": ["Looking for your order …", "Cerco il tuo ordine …"],
+  "track.unknown": ["There is no order at this address.", "Non c’è nessun ordine a questo indirizzo."],
+  "track.pending": ["Your order waits for a drone", "Il tuo ordine attende un drone"],
+  "track.to_origin": ["A drone is coming for your parcel", "Un drone va a ritirare il tuo pacco"],
+  "track.to_destination": ["Your parcel is on its way", "Il tuo pacco è in viaggio"],
+  "track.delivered": ["Your parcel is delivered", "Il tuo pacco è consegnato"],
+  "track.cancelled": ["Your order is cancelled", "Il tuo ordine è annullato"],
+  "track.failed": ["Your parcel could not be delivered", "Non è stato possibile consegnare il tuo pacco"],
+  "track.expected": ["Expected at {time}", "Arrivo previsto alle {time}"],
+  "track.arrived": ["Arrived at {time}", "Arrivato alle {time}"],
+  "track.silent": ["No connection. What you see here may be old.", "Nessuna connessione. Ciò che vedi qui può essere vecchio."],
+  "track.map": ["Map of the way from the pick-up, A, to the destination, B", "Mappa del tragitto dal ritiro, A, alla destinazione, B"],
+});
+
+const PERIOD_MS = 500; // drones are drawn 0.6 s late, so this keeps the flight smooth
+const RETRY_MS = 2000;
+
+// Ids are UUIDs, which need no decoding.
+const id = location.pathname.split("/").findLast(Boolean).toLowerCase();
+const store = new Store();
+const map = new LiveMap(store, { showsFleet: false });
+const card = new CardBody(byId("facts"));
+/** @type {import("/dashboard/store.js").Order|null|undefined} undefined until the first answer, null when there is none */
+let order;
+let isSilent = false;
+let isInView = false;
+
+async function look() {
+  order = await request(orderPath(id));
+  const drone = order.leg && await request(`/drones/${encodeURIComponent(order.drone_id)}`).catch(() => null);
+  store.apply("snapshot", { at: Date.now() / 1000, drones: drone ? [drone] : [], deliveries: [order] });
+}
+
+function show() {
+  const headline = t(`track.${order ? (order.leg ?? order.status) : order === null ? "unknown" : "loading"}`);
+  setText(byId("headline"), headline);
+  document.title = headline;
+  setText(byId("trouble"), isSilent ? t("track.silent") : "");
+  byId("map-box").hidden = !order;
+  if (!order) return;
+  const { delivery_eta: eta, delivered_at: arrived, ...rest } = order;
+  setText(byId("expected"), arrived ? t("track.arrived", { time: clock(arrived) }) : eta ? t("track.expected", { time: expected(eta, store.now()) }) : "");
+  card.fill([{ steps: orderSteps(order) }, { facts: [...orderFacts(rest, store.now()), [t("order"), order.id]] }]);
+  map.setZones(cached("/zones"));
+  map.select({ first: "order", order: order.id, drone: order.leg ? order.drone_id : null, charge: null });
+  isInView ||= map.showSelected();
+}
+
+async function run() {
+  const isOver = order === null || (order && !OPEN.has(order.status));
+  try {
+    if (!isOver && !document.hidden) await look();
+    isSilent = false;
+  } catch ({ status }) {
+    isSilent = status !== 404 && status !== 422;
+    if (!isSilent) order = null;
+  }
+  show();
+  setTimeout(run, isSilent ? RETRY_MS : PERIOD_MS);
+}
+
+function frame(nowMs) {
+  map.frame(nowMs);
+  requestAnimationFrame(frame);
+}
+
+translate(document);
+onLanguage(show);
+show();
+run();
+requestAnimationFrame(frame);
