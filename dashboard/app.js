@@ -16,7 +16,7 @@ import { Playback } from "/dashboard/playback.js";
 import { Promises } from "/dashboard/promises.js";
 import { cached } from "/dashboard/request.js";
 import { Selection } from "/dashboard/selection.js";
-import { Store } from "/dashboard/store.js";
+import { ORDERS_AT_ONCE, Store } from "/dashboard/store.js";
 import { Stream } from "/dashboard/stream.js";
 import { Table } from "/dashboard/table.js";
 import { FLEET, ORDERS } from "/dashboard/tables.js";
@@ -26,10 +26,12 @@ import { inTurn, takeTurn } from "/dashboard/turns.js";
 const TABLES_EVERY_MS = 400; // orders and fleet alternate, because both in one frame would make the map stutter
 const PROMISES_EVERY_MS = 800;
 const OFFLINE_AFTER_MS = 3000;
+const SILENCE_MAX_MS = 4000;
+const OLDER_ORDERS_MS = 10_000; // how often older orders are fetched for a status filter
 const WHOLE_ID = /^[0-9a-f-]{36}$/;
 
 const store = new Store();
-const state = { link: "connecting", brokenAt: null };
+const state = { link: "connecting", brokenAt: null, heardAt: performance.now(), silenceTimer: 0 };
 
 const map = new LiveMap(store, { pick: toggle, mark: (place) => form.takePoint(place) });
 const history = new History();
@@ -75,11 +77,18 @@ function show(only = null) {
   showMapState(scene);
 }
 
+/// The page has only the newest orders. Older ones are fetched by their whole id, or by their status.
+function olderOrders(scene) {
+  const { sought, status: { value: status } } = ordersTable;
+  if (WHOLE_ID.test(sought)) return [scene.order(sought)];
+  if (!status || !scene.isLive || store.hasAllOrders) return [];
+  return cached(`/deliveries?status=${status}&limit=${ORDERS_AT_ONCE}`, OLDER_ORDERS_MS)?.items ?? [];
+}
+
 function showOrders(scene) {
-  // The page has only the newest orders. An older one is found by its whole id.
-  const { sought } = ordersTable;
-  const older = WHOLE_ID.test(sought) && !scene.orders.has(sought) && scene.order(sought);
-  ordersTable.show([...scene.orders.values(), ...(older ? [older] : [])], map.selected.order, scene.now());
+  const older = olderOrders(scene).filter((order) => order && !scene.orders.has(order.id));
+  ordersTable.show([...scene.orders.values(), ...older], map.selected.order, scene.now());
+  byId("orders-partial").hidden = store.hasAllOrders;
   byId("orders-empty").hidden = !scene.whole || scene.orders.size > 0;
 }
 
@@ -107,7 +116,16 @@ function showMapState(scene) {
   setText(byId("map-note"), t(is === "empty" ? "map.empty" : "map.loading"));
 }
 
+/// A gateway that hangs closes no connection, so silence counts too. This timer also runs in a hidden tab, where repeating ones rest.
+function noteAnswer() {
+  state.heardAt = performance.now();
+  clearTimeout(state.silenceTimer);
+  state.silenceTimer = setTimeout(showLink, SILENCE_MAX_MS + TABLES_EVERY_MS);
+  if (document.hidden) showLink();
+}
+
 function onStats(stats) {
+  noteAnswer();
   promises.note(stats);
   store.noteCounts(stats.deliveries);
   showCounters(map.scene);
@@ -115,6 +133,7 @@ function onStats(stats) {
 
 /// After a reconnect, a snapshot replaces everything. Other events continue where the stream broke off.
 function onEvent(kind, data) {
+  noteAnswer();
   if (kind === "cluster") {
     trouble.note(data);
     if (document.hidden) showPromises(); // timers rest there
@@ -136,12 +155,14 @@ function showLink() {
   const brokenMs = state.brokenAt === null ? 0 : performance.now() - state.brokenAt;
   let { link } = state;
   if (link === "broken") link = brokenMs > OFFLINE_AFTER_MS ? "offline" : "late";
+  const silentMs = performance.now() - state.heardAt;
+  if (silentMs > SILENCE_MAX_MS) link = "offline";
   const pill = byId("link-state").parentElement;
   pill.dataset.state = link;
   const word = t(`link.${link}`);
   if (byId("link-state").textContent !== word) byId("link-state").textContent = word;
   trouble.set("gateway", link === "offline" ? () => t("trouble.gateway") : null);
-  byId("link-age").textContent = link === "offline" ? t("link.old", { age: age(brokenMs / 1000) }) : "";
+  byId("link-age").textContent = link === "offline" ? t("link.old", { age: age(Math.max(brokenMs, silentMs) / 1000) }) : "";
 }
 
 function showPromises() {
@@ -183,7 +204,7 @@ fillLegend(byId("legend"));
 translate(document);
 requestAnimationFrame(frame);
 onAddress("live", () => {
-  form.close();
+  if (selection.kind) form.close();
   show();
 });
 let turn = "orders";
@@ -196,4 +217,4 @@ setInterval(() => {
 setInterval(() => {
   if (store.whole && !document.hidden) inTurn(showPromises);
 }, PROMISES_EVERY_MS);
-new Stream({ onEvent, onLink, onStats, snapshot: () => store.snapshot(), expectsNews: () => store.expectsNews() });
+new Stream({ onEvent, onLink, onStats, snapshot: () => store.snapshot() });

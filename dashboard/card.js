@@ -1,8 +1,8 @@
 // The contents of a card, described as plain data: facts, headings, an order's steps, links and notes.
 
 import { button, el, setBadge } from "/dashboard/dom.js";
-import { clock, expected, reason, waitsFor, weight } from "/dashboard/format.js";
-import { statusName, t } from "/dashboard/i18n.js";
+import { clock, expected, reason, waitsFor } from "/dashboard/format.js";
+import { number, statusName, t } from "/dashboard/i18n.js";
 
 export class CardBody {
   /** @param {HTMLElement} root @param {(what: {drone?: string, order?: string}) => void} [select] what a link does */
@@ -48,7 +48,7 @@ export function orderFacts(order, now) {
     order.waits_for && [t("detail.waits"), waitsFor(order.waits_for)],
     order.reason && [t("detail.reason"), reason(order.reason)],
     order.reference && [t("detail.reference"), String(order.reference)],
-    [t("weight"), weight(order.weight)],
+    [t("weight"), `${number(order.weight)} kg`],
   ].filter(Boolean);
 }
 

@@ -39,9 +39,8 @@ export class Chaos {
 
   /// Updates the view. It is hidden when CHAOS is off.
   async update(allowed) {
+    if (allowed) this.rows.update(await services(), (service) => service.name);
     this.panel.hidden = !allowed;
-    if (!allowed) return;
-    this.rows.update(await services(), (service) => service.name);
   }
 
   /// Runs experiments one after the other, because two at once would interfere.

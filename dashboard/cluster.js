@@ -131,7 +131,7 @@ async function run() {
       } catch (error) {
         failures += 1;
         // The switches work without a gateway.
-        await chaos.update(!byId("chaos").hidden).catch(() => {});
+        await chaos.update(true).catch(() => {});
         // After the death of a gateway, the next request reaches another one.
         waitMs = failures < LATE_FAILURES ? PERIOD_MS / 4 : Math.min(waitMs * 2, BACKOFF_MAX_MS);
         if (failures >= LATE_FAILURES) setText(byId("cluster-error"), t("cluster.silent", { why: error.message }));

@@ -3,7 +3,7 @@
 import { button, el, setText } from "/dashboard/dom.js";
 import { addWords, t } from "/dashboard/i18n.js";
 import { notice } from "/dashboard/notice.js";
-import { orderPath, request } from "/dashboard/request.js";
+import { causeOf, orderPath, request } from "/dashboard/request.js";
 import { OPEN } from "/dashboard/store.js";
 
 addWords({
@@ -67,7 +67,7 @@ export class OrderActions {
       await request(orderPath(this.id), { method: "DELETE" });
       notice(() => t("cancel.done"));
     } catch (error) {
-      notice(() => t(error.status === 409 ? "cancel.late" : "cancel.failed", { why: error.message }));
+      notice(() => t(error.status === 409 ? "cancel.late" : "cancel.failed", { why: causeOf(error) }));
     }
     this.yes.disabled = false;
   }

@@ -3,7 +3,8 @@
 import { byId, setText } from "/dashboard/dom.js";
 import { point } from "/dashboard/format.js";
 import { addWords, language, onLanguage, t } from "/dashboard/i18n.js";
-import { idempotencyKey, request } from "/dashboard/request.js";
+import { notice } from "/dashboard/notice.js";
+import { causeOf, idempotencyKey, request } from "/dashboard/request.js";
 
 addWords({
   "form": ["New order", "Nuovo ordine"],
@@ -63,10 +64,10 @@ export class OrderForm {
   }
 
   open() {
-    this.root.reset();
+    // An order that was sent and is not confirmed stays, with its key.
+    if (!this.attempt) this.root.reset();
     this.root.hidden = false;
     this.asked = "origin";
-    this.attempt = null;
     this.show(null);
     // The form takes the focus, not its first field: a phone's keyboard would cover the map.
     this.root.focus({ preventScroll: true });
@@ -82,6 +83,7 @@ export class OrderForm {
   /** Takes a click on the map. Further clicks move the destination. */
   takePoint(at) {
     const name = this.asked === "origin" || !this.fields.origin.value ? "origin" : "destination";
+    if (point(at) === this.fields.origin.value) return; // the second half of a double click
     this.fields[name].value = point(at);
     const complaint = this.check(name);
     if (!complaint) this.asked = this.fields.destination.value ? "weight" : "destination";
@@ -124,10 +126,12 @@ export class OrderForm {
     this.fields.send.disabled = true;
     try {
       const placed = await request("/deliveries", { body, headers: { "Idempotency-Key": this.attempt.key } });
+      this.attempt = null;
       this.close();
       this.onPlaced(placed);
     } catch (error) {
-      this.show(() => t(error.status < 500 ? "form.refused" : "form.failed", { why: error.message }));
+      this.show(() => t(error.status < 500 ? "form.refused" : "form.failed", { why: causeOf(error) }));
+      if (!this.isOpen) notice(this.complaint);
     }
     this.fields.send.disabled = false;
   }

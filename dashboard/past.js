@@ -6,6 +6,8 @@ import { TRAIL, Tracks } from "/dashboard/tracks.js";
 const TRAIL_SEC = 3;
 const STEP_TIMES = ["assigned_at", "picked_up_at", "delivered_at", "cancelled_at", "failed_at"];
 
+const byId = (records) => new Map(records.map((record) => [record.id, record]));
+
 /** An order as it stood at that time, by its history; null before it was placed. */
 function orderAt(order, at) {
   if (order.timestamp > at) return null;
@@ -26,6 +28,8 @@ export class Past {
   tracks = new Tracks();
   orderChanges = 0;
   at = 0; // Unix seconds
+  drawnAt = 0;
+  ordersOf = {};
   frame = null;
   /** For each drone its slot, and its positions in this frame and in the next. */
   flights = [];
@@ -36,7 +40,7 @@ export class Past {
   }
 
   get whole() {
-    return this.frame !== null;
+    return this.frame !== null && this.recording.covers(this.at);
   }
 
   get counts() {
@@ -49,14 +53,16 @@ export class Past {
 
   order(id) {
     const order = this.recording.store.order(id);
-    return order && orderAt(order, this.frame?.at ?? this.at);
+    return order && orderAt(order, Math.floor(this.at));
   }
 
   /** Moves every drone to where it was. Returns whether anything has changed. */
   advance() {
     const { tracks, recording: { frames } } = this;
+    if (!this.recording.covers(this.at)) return false;
+    this.updateOrders();
     const index = frames.findLastIndex((frame) => frame.at <= this.at);
-    if (index < 0 || (frames[index] === this.frame && this.at === this.drawnAt)) return false;
+    if (frames[index] === this.frame && this.at === this.drawnAt) return false;
     const [frame, next = frame] = frames.slice(index, index + 2);
     if (frame !== this.frame) this.turnTo(frame, next);
     this.drawnAt = this.at;
@@ -72,14 +78,21 @@ export class Past {
     return true;
   }
 
-  turnTo(frame, next) {
-    const { tracks, recording } = this;
-    const byId = (records) => new Map(records.map((record) => [record.id, record]));
-    this.frame = frame;
-    this.drones = byId(frame.drones);
-    this.orders = byId([...recording.orders, ...recording.store.orders.values()].map((order) => orderAt(order, frame.at)).filter(Boolean));
+  /** Orders follow each second, also where frames are further apart. */
+  updateOrders() {
+    const { orders: fetched, store } = this.recording;
+    const second = Math.floor(this.at);
+    if (second === this.ordersOf.second && fetched === this.ordersOf.fetched) return;
+    this.ordersOf = { second, fetched };
+    this.orders = byId([...byId([...fetched, ...store.orders.values()]).values()].map((order) => orderAt(order, second)).filter(Boolean));
     this.open = byId([...this.orders.values()].filter(({ status }) => OPEN.has(status)));
     this.orderChanges += 1;
+  }
+
+  turnTo(frame, next) {
+    const { tracks } = this;
+    this.frame = frame;
+    this.drones = byId(frame.drones);
     const later = byId(next.drones);
     this.flights = frame.drones.filter(({ pos }) => pos).map(({ id, pos: from }) => {
       const to = later.get(id)?.pos ?? from;

@@ -7,6 +7,7 @@ import { addWords, t } from "/dashboard/i18n.js";
 import { notice } from "/dashboard/notice.js";
 import { Past } from "/dashboard/past.js";
 import { Recording } from "/dashboard/recording.js";
+import { causeOf } from "/dashboard/request.js";
 
 addWords({
   "playback": ["Playback of the last 15 minutes", "Riproduzione degli ultimi 15 minuti"],
@@ -69,7 +70,7 @@ export class Playback {
   frame(passedSec) {
     const { past, store } = this;
     if (!past || !store.whole) return;
-    if (this.plays) past.at += passedSec * SPEEDS[this.speed];
+    if (this.plays && past.whole) past.at += passedSec * SPEEDS[this.speed];
     if (past.at >= store.now()) this.goTo(null);
     else if (past.recording.isDue(past.at, this.plays)) this.load(past);
   }
@@ -83,12 +84,13 @@ export class Playback {
       past.at = begins;
       notice(() => t("playback.begins", { time: clock(begins) }));
     } catch (error) {
-      notice(() => t("playback.failed", { why: error.message }));
+      notice(() => t("playback.failed", { why: causeOf(error) }));
     }
   }
 
   /** Called a few times a second. Browsers allow no more changes of the address than that. */
   tick() {
+    if (this.past?.whole) this.past.recording.loadOrders(this.past.at);
     remember("live", { at: this.past && Math.floor(this.past.at) });
     this.show();
   }

@@ -17,6 +17,8 @@ import { ServerClock, Tracks } from "/dashboard/tracks.js";
 export const OPEN = new Set(["pending", "assigned", "in_flight"]);
 export const ORDER_STATUSES = [...OPEN, "delivered", "cancelled", "failed"];
 export const DRONE_STATUSES = ["idle", "busy", "charging", "retiring", "inactive", "lost"];
+export const ORDERS_AT_ONCE = 1000; // in a snapshot of the stream, and in a list of the API
+const FETCHED_MAX_AGE_MS = 5000;
 const BEHIND_MAX_MS = 10_000; // a smaller count of delivered orders is accepted after this long
 const ENDED_MAX = 3000; // most ended orders kept; the oldest are dropped
 
@@ -115,6 +117,10 @@ export class Store {
     this.counts = isBehind ? { ...counts, delivered: this.counts.delivered } : counts;
   }
 
+  get hasAllOrders() {
+    return this.orders.size < ORDERS_AT_ONCE;
+  }
+
   /** The server's time, Unix seconds. */
   now() {
     return this.clock.now();
@@ -127,14 +133,8 @@ export class Store {
 
   /** An order, however old: undefined while it is fetched, null when there is none. */
   order(id) {
-    const order = this.orders.get(id) ?? (this.whole ? cached(orderPath(id)) : undefined);
+    const order = this.orders.get(id) ?? (this.whole ? cached(orderPath(id), FETCHED_MAX_AGE_MS) : undefined);
     // An id such as "." leads to another answer than an order.
     return order && !order.origin ? null : order;
-  }
-
-  /** Whether a drone should be moving. */
-  expectsNews() {
-    for (const { status, at_charge } of this.drones.values()) if (status === "busy" || (status === "charging" && !at_charge)) return true;
-    return false;
   }
 }

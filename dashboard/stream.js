@@ -17,7 +17,6 @@ import { inTurn } from "/dashboard/turns.js";
  * @property {(link: Link) => void} onLink  state of the connection
  * @property {(stats: any) => void} onStats  the answer of GET /stats, about twice a second
  * @property {() => {at: number, drones: object[], deliveries: object[]}|null} snapshot  all data, for a new tab
- * @property {() => boolean} expectsNews  whether a working gateway would be sending events
  */
 
 const LOCK = "dronedispatch-events";
@@ -27,8 +26,8 @@ const KINDS = ["snapshot", "drones", "deliveries", "cluster"];
 const RETRY_MIN_MS = 150;
 const RETRY_MAX_MS = 4000;
 const OPEN_MAX_MS = 2500; // a connection that takes longer is retried
-const SILENCE_MAX_MS = 2500; // while drones move, a longer silence means that the gateway is gone
-const QUIET_MAX_MS = 60_000; // the same while nothing moves
+const SILENCE_MAX_MS = 2500; // a gateway sends an event every second, so a longer silence means that it is gone
+const QUIET_MAX_MS = 60_000; // that limit grows up to this while new connections stay silent too
 const WATCH_EVERY_MS = 500;
 const STATS_EVERY_MS = 500;
 const BEAT_EVERY_MS = 1000;
@@ -97,9 +96,8 @@ class Source {
     if (this.events.readyState === EventSource.CONNECTING) {
       if (silent > OPEN_MAX_MS) this.again();
     } else if (this.events.readyState === EventSource.OPEN) {
-      const limit = this.listener.expectsNews() ? this.quiet : QUIET_MAX_MS;
-      if (silent <= limit) return;
-      // Perhaps only the drones stand still, so the checks become less frequent.
+      if (silent <= this.quiet) return;
+      // Perhaps EVENTS_INTERVAL_MS is long, so the checks become less frequent.
       this.quiet = Math.min(this.quiet * 2, QUIET_MAX_MS);
       this.open();
     }
@@ -223,7 +221,8 @@ export class Stream {
     if (message.kind === "event") this.take(message.event, message.id, JSON.parse(message.json));
     else if (message.kind === "stats") this.listener.onStats(message.stats);
     else if (message.kind === "state" && message.to === this.me && !this.whole) this.take("snapshot", message.id, message.snapshot);
-    if (message.kind === "beat") this.channel.postMessage({ kind: this.whole ? "here" : "hello", from: this.me });
+    // The beats of a hidden leader come rarely, but its events do not.
+    if (message.kind === "beat" || message.event === "cluster") this.channel.postMessage({ kind: this.whole ? "here" : "hello", from: this.me });
     if (message.link) this.setFollowed(message.link);
   }
 

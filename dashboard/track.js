@@ -5,7 +5,7 @@ import { byId, setText } from "/dashboard/dom.js";
 import { clock, expected } from "/dashboard/format.js";
 import { addWords, onLanguage, t, translate } from "/dashboard/i18n.js";
 import { LiveMap } from "/dashboard/map.js";
-import { cached, orderPath, request } from "/dashboard/request.js";
+import { cached, orderPath, request, serverTime } from "/dashboard/request.js";
 import { OPEN, Store } from "/dashboard/store.js";
 
 addWords({
@@ -39,7 +39,7 @@ let isInView = false;
 async function look() {
   order = await request(orderPath(id));
   const drone = order.leg && await request(`/drones/${encodeURIComponent(order.drone_id)}`).catch(() => null);
-  store.apply("snapshot", { at: Date.now() / 1000, drones: drone ? [drone] : [], deliveries: [order] });
+  store.apply("snapshot", { at: serverTime(), drones: drone ? [drone] : [], deliveries: [order] });
 }
 
 function show() {
@@ -53,7 +53,9 @@ function show() {
   setText(byId("expected"), arrived ? t("track.arrived", { time: clock(arrived) }) : eta ? t("track.expected", { time: expected(eta, store.now()) }) : "");
   card.fill([{ steps: orderSteps(order) }, { facts: [...orderFacts(rest, store.now()), [t("order"), order.id]] }]);
   map.setZones(cached("/zones"));
-  map.select({ first: "order", order: order.id, drone: order.leg ? order.drone_id : null, charge: null });
+  const drone = order.leg ? order.drone_id : null;
+  if (drone !== map.selected.drone) isInView = false;
+  map.select({ first: "order", order: order.id, drone, charge: null });
   isInView ||= map.showSelected();
 }
 

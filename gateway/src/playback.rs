@@ -29,7 +29,9 @@ const DRONES_PER_SEC: usize = 250;
 const BYTES_MAX: usize = 32 << 20;
 /// Most frames in one answer.
 pub(crate) const ANSWER_FRAMES_MAX: usize = 30;
-/// An answer takes no further frame beyond this size, once it has the two that a movement needs.
+/// A movement needs two frames. The third lets the page fetch ahead while it plays.
+const ANSWER_FRAMES_MIN: usize = 3;
+/// An answer takes no further frame beyond this size, once it has [`ANSWER_FRAMES_MIN`].
 const ANSWER_BYTES: usize = 512 << 10;
 /// The fields of a drone that the page shows.
 pub(crate) const DRONE_FIELDS: [&str; 10] = [
@@ -94,10 +96,13 @@ fn drones_json(drones: &[&Map<String, Value>]) -> String {
 }
 
 impl Recording {
-    fn push(&self, at: f64, counts: Counts, drones: &str) -> io::Result<()> {
+    fn push(&self, at: f64, every_sec: f64, counts: Counts, drones: &str) -> io::Result<()> {
         let counts = serde_json::to_string(&counts)?;
         let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
-        write!(encoder, r#"{{"at":{at},"deliveries":{counts},"drones":{drones}}}"#)?;
+        write!(
+            encoder,
+            r#"{{"at":{at},"every_sec":{every_sec},"deliveries":{counts},"drones":{drones}}}"#
+        )?;
         let deflated = encoder.finish()?.into_boxed_slice().into();
         let mut frames = self.lock();
         // The upper end keeps the frames in order when the clock is set back.
@@ -121,7 +126,7 @@ impl Recording {
         };
         let mut body = br#"{"frames":["#.to_vec();
         for (index, frame) in chosen.iter().enumerate() {
-            if index >= 2 && body.len() > ANSWER_BYTES {
+            if index >= ANSWER_FRAMES_MIN && body.len() > ANSWER_BYTES {
                 break;
             }
             if index > 0 {
@@ -139,9 +144,14 @@ impl Recording {
     }
 }
 
+/// Seconds between two frames of a fleet of this size.
+fn every_sec(drones: usize) -> f64 {
+    drones.div_ceil(DRONES_PER_SEC).max(1) as f64
+}
+
 /// When the first frame after `now` is due for a fleet of this size. Both times are Unix seconds.
 fn next_frame_at(now: f64, drones: usize) -> f64 {
-    let every_sec = drones.div_ceil(DRONES_PER_SEC).max(1) as f64;
+    let every_sec = every_sec(drones);
     ((now / every_sec).floor() + 1.0) * every_sec
 }
 
@@ -156,23 +166,28 @@ pub(crate) async fn record(
 ) {
     // The gateway accepts orders without a recording, so this check is healthy from the start.
     beat.ok();
-    let (mut fleet_size, mut counts) = (0, Counts::default());
+    let mut fleet_size = 0;
     loop {
         let now = clock();
         let at = next_frame_at(now, fleet_size);
         if !shutdown.sleep(Duration::from_secs_f64(at - now)).await {
             return;
         }
+        // A gateway that was paused must not record the present under an earlier time.
+        if clock() > next_frame_at(at, fleet_size) {
+            continue;
+        }
         let Some((size, drones)) = feed.with_drones(|drones| (drones.len(), drones_json(drones))) else {
             continue;
         };
         fleet_size = size;
-        tokio::select! {
-            // While the KV does not answer, the last counts stand.
-            fresh = stats.counts() => counts = fresh.unwrap_or(counts),
+        let counts = tokio::select! {
+            counts = stats.counts() => counts,
             () = shutdown.stopped() => return,
-        }
-        match recording.push(at, counts, &drones) {
+        };
+        // Without the KV this gateway's drones stand still. It leaves a gap, which another gateway may fill.
+        let Ok(counts) = counts else { continue };
+        match recording.push(at, every_sec(fleet_size), counts, &drones) {
             Ok(()) => beat.ok(),
             Err(error) => beat.failed(error),
         }
@@ -187,7 +202,7 @@ mod tests {
 
     fn recorded(seconds: impl Iterator<Item = u32>, drones: &str) -> Recording {
         let recording = Recording::default();
-        seconds.for_each(|at| recording.push(at.into(), Counts::default(), drones).unwrap());
+        seconds.for_each(|at| recording.push(at.into(), 1.0, Counts::default(), drones).unwrap());
         recording
     }
 
@@ -217,9 +232,9 @@ mod tests {
     }
 
     #[test]
-    fn large_frames_come_in_pairs() {
+    fn large_frames_come_three_at_a_time() {
         let drones = json!([{"id": "x".repeat(ANSWER_BYTES)}]).to_string();
-        assert_eq!(times(&recorded(1..=4, &drones), 0.0), [1, 2]);
+        assert_eq!(times(&recorded(1..=4, &drones), 0.0), [1, 2, 3]);
     }
 
     #[test]

@@ -243,10 +243,19 @@ def trouble_shows(checks: Checks, page: Page) -> None:
     off = page.locator("[data-testid=chaos-row][data-service=kvstore_a] [aria-disabled=true]").evaluate_all("all => all.map(one => one.dataset.action)")
     checks.check("what changes nothing cannot be pressed", sorted(off) == ["start", "wipe"], off)
     gateways = ["gateway_1", "gateway_2", "gateway_3"]
+    act("pause", *gateways)
+    checks.check("gateways that hang count as gone", told("No gateway answers"), banner.text_content())
+    act("start", *gateways)
+    wait_for(lambda: all(mode(page, gateway) == "running" for gateway in gateways) and "No gateway" not in page.title(), SHOWN_SEC, page)
+    other = page.context.browser.new_page()
+    other.goto(page.url.partition("#")[0])
     for gateway in gateways:
         press(page, "stop", gateway)
     checks.check("all gateways are stopped from the page, and it says that none answers", told("No gateway answers"), banner.text_content())
     picture(page, "no-gateway")
+    other.get_by_role("link", name="No gateway answers").click()
+    checks.check("a tab that never saw the buttons gets them too", wait_for(other.get_by_test_id("chaos").is_visible, SHOWN_SEC, other))
+    other.close()
     started = [becomes(page, "start", gateway, "running") for gateway in gateways]
     checks.check("they can be started from it again", all(started), started)
     checks.check("and it goes on", is_over("No gateway answers"), banner.text_content())

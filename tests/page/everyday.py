@@ -58,6 +58,7 @@ def look_at_everyday_work(checks: Checks, browser: Browser) -> None:
         wait_for(lambda: newest_frame(url)["at"] > moment, SHOWN_SEC, page)
         tracks(checks, page, url, ids[1])
         follows_an_order(checks, page, url, ids[1])
+        restart_a_gateway(page, url)
         plays_back(checks, page, url, moment)
         reads_the_docs(checks, page)
         checks.check("no script failed meanwhile", not problems, problems)
@@ -87,6 +88,8 @@ def places_and_cancels(checks: Checks, page: Page, url: str) -> None:
     page.route("**/deliveries", lambda route: (route.fetch(), route.abort()), times=1)
     press(page, "Place order")
     checks.check("a lost answer is reported", *shows(page, "#order-error", "not confirmed"))
+    page.keyboard.press("Escape")
+    press(page, "New order")
     press(page, "Place order")
     checks.check("sent again, the order is shown with its time of day", *shows(page, "#detail .steps", rf"pending\s+{CLOCK}"))
     order, *others = call(f"{url}/deliveries")["items"]
@@ -172,6 +175,12 @@ def follows_an_order(checks: Checks, page: Page, url: str, order: str) -> None:
     page.screenshot(path=str(LOGS / "page-journey.png"))
     copies = call(f"{url}/cluster/keys/drones_index?values=true")["nodes"]
     checks.check("values of other keys stay private", any(copy["value_bytes"] for copy in copies) and all("value" not in copy for copy in copies), copies)
+
+
+def restart_a_gateway(page: Page, url: str) -> None:
+    """One of the three gateways loses its recording."""
+    for action, mode in (("stop", "stopped"), ("start", "running")):
+        wait_for(lambda action=action, mode=mode: call(f"{url}/chaos/gateway_1/{action}", {})["mode"] == mode, SHOWN_SEC, page)
 
 
 def plays_back(checks: Checks, page: Page, url: str, moment: int) -> None:

@@ -11,6 +11,7 @@ import json
 import math
 import pathlib
 import random
+import sys
 import threading
 import time
 import urllib.parse
@@ -194,6 +195,11 @@ class Gateway(http.server.ThreadingHTTPServer):
         """Its address."""
         return f"http://127.0.0.1:{self.server_address[1]}"
 
+    def handle_error(self, request, client_address) -> None:
+        """A page that closes while it is answered is no error."""
+        if not isinstance(sys.exc_info()[1], ConnectionError):
+            super().handle_error(request, client_address)
+
     def drop(self, epoch_too: bool = False) -> None:
         """Ends all streams. With `epoch_too`, another gateway answers from then on, which does not know the ids of the first."""
         with self.lock:
@@ -218,7 +224,7 @@ class Gateway(http.server.ThreadingHTTPServer):
     def _record(self) -> None:
         world, at = self.world, int(self.world.now)
         if at not in self.recording and len(world.drones) <= RECORDED_DRONES_MAX:
-            self.recording[at] = {"at": at, "deliveries": world.stats()["deliveries"], "drones": [dict(one) for one in world.drones.values()]}
+            self.recording[at] = {"at": at, "every_sec": 1, "deliveries": world.stats()["deliveries"], "drones": [dict(one) for one in world.drones.values()]}
             self.recording.pop(at - 900, None)
 
     def _push(self, drones: list, orders: list) -> None:
@@ -261,8 +267,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             with self.server.lock:
                 self._json(self.server.world.stats() if path.path == "/stats" else self.server.world.zones)
         elif path.path == "/playback":
+            at = int(float(urllib.parse.parse_qs(path.query)["at"][0]))
             with self.server.lock:
-                self._json({"frames": list(self.server.recording.values())})
+                frames = list(self.server.recording.values())
+                self._json({"frames": [frame for frame in frames if frame["at"] >= at] or frames[-1:]})
         elif path.path.startswith("/deliveries/"):
             with self.server.lock:
                 self._json(self.server.world.orders.get(path.path.split("/")[-1]))

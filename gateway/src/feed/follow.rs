@@ -9,6 +9,7 @@ use kv_api::RawValue;
 use kv_client::{Change, Kv, KvError, OpResult, Version, WatchEvent, op};
 use serde_json::{Map, Value};
 use service::{Heartbeat, Shutdown};
+use tokio::time::{Instant, timeout};
 
 use super::Feed;
 use super::mirror::{ClusterState, DRONES_MAX, OTHERS_MAX, Record};
@@ -22,18 +23,33 @@ const RELOAD_PAUSE: Duration = Duration::from_millis(500);
 
 /// How often viewers get the state of the KV cluster.
 const CLUSTER_EVERY: Duration = Duration::from_secs(1);
+/// Longest wait for that state, retries included. The page takes four silent seconds for the death of the gateway.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The dispatchers' key expires while the KV is away. Afterwards they have this long to write it again.
+const DISPATCHER_GRACE: Duration = Duration::from_secs(3);
 
 /// Reads the state of the KV cluster, and whether a dispatcher runs, while there are viewers, until `shutdown`.
 pub(crate) async fn follow_cluster(kv: Kv, feed: Arc<Feed>, clock: Clock, beat: Heartbeat, shutdown: Shutdown) {
     beat.ok();
-    while shutdown.sleep(CLUSTER_EVERY).await {
+    let mut readable_since = Instant::now();
+    let mut asked_at = Instant::now();
+    while shutdown.sleep(CLUSTER_EVERY.saturating_sub(asked_at.elapsed())).await {
+        asked_at = Instant::now();
         if !feed.has_viewers() {
             beat.ok();
             continue;
         }
-        let (answer, dispatching) = tokio::select! {
-            answers = async { tokio::join!(kv.cluster(), is_dispatching(&kv)) } => answers,
+        let (answer, alive) = tokio::select! {
+            answers = async { tokio::join!(in_time(kv.cluster()), in_time(kv.get::<Value>(keys::DISPATCHER_ALIVE))) } => answers,
             () = shutdown.stopped() => return,
+        };
+        let dispatching = match alive {
+            Ok(Some(_)) => Some(true),
+            Ok(None) => (readable_since.elapsed() >= DISPATCHER_GRACE).then_some(false),
+            Err(_) => {
+                readable_since = Instant::now();
+                None
+            }
         };
         match &answer {
             Ok(_) => beat.ok(),
@@ -50,10 +66,11 @@ pub(crate) async fn follow_cluster(kv: Kv, feed: Arc<Feed>, clock: Clock, beat: 
     }
 }
 
-/// Whether a dispatcher has renewed its key lately; `None` when the KV does not answer in time.
-async fn is_dispatching(kv: &Kv) -> Option<bool> {
-    let found = tokio::time::timeout(CLUSTER_EVERY, kv.get::<Value>(keys::DISPATCHER_ALIVE)).await;
-    Some(found.ok()?.ok()?.is_some())
+async fn in_time<T>(call: impl Future<Output = Result<T, KvError>>) -> Result<T, KvError> {
+    timeout(CLUSTER_TIMEOUT, call).await.unwrap_or_else(|_| {
+        let detail = format!("no answer within {} s", CLUSTER_TIMEOUT.as_secs());
+        Err(KvError::Unavailable { detail })
+    })
 }
 
 /// Follows the drones until `shutdown`.

@@ -17,7 +17,8 @@ pub(super) fn paths() -> Value {
             .json(200, "The way, for the zones as they are now", named("Route"))
             .done(&[404, 422])},
         "/track/{id}": {"get": Operation::new("trackDelivery", "deliveries", "One delivery, for its customer")
-            .with(id("01a1fcdb-cf0a-747f-8ff7-325d53dafb5d"))
+            .with(json!({"name": "id", "in": "path", "required": true, "schema": {"type": "string", "minLength": 1},
+                "description": "The page itself says when there is no such delivery"}))
             .body(200, "A page with status, map and expected time", "text/html", json!({"type": "string"}))
             .done(&[404])},
         "/drones": {"get": Operation::new("listDrones", "fleet", "All drones")

@@ -257,14 +257,15 @@ fn playback() -> Value {
     let drones = format!("Each with `{}`, where its record has them", DRONE_FIELDS.join("`, `"));
     let frame = json!({
         "type": "object",
-        "required": ["at", "deliveries", "drones"],
+        "required": ["at", "every_sec", "deliveries", "drones"],
         "properties": {
             "at": moment("When it was taken"),
+            "every_sec": {"type": "number", "description": "Time until the next frame is due"},
             "deliveries": stats()["properties"]["deliveries"],
             "drones": {"type": "array", "items": {"type": "object"}, "description": drones},
         },
     });
-    let frames = json!({"type": "array", "maxItems": ANSWER_FRAMES_MAX, "items": frame, "description": "Oldest first, each with `at`, `deliveries` and `drones`"});
+    let frames = json!({"type": "array", "maxItems": ANSWER_FRAMES_MAX, "items": frame, "description": "Oldest first, each with `at`, `every_sec`, `deliveries` and `drones`"});
     json!({"type": "object", "required": ["frames"], "properties": {"frames": frames}})
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::world::World;
 
 async fn frame_at(world: &World, at: &Value) -> Value {
-    world.get(&format!("/playback?at={at}")).await.1["frames"][0].take()
+    world.get(&format!("/playback?at={at}")).await.1["frames"][0].clone()
 }
 
 #[tokio::test]

@@ -33,7 +33,7 @@ pub(super) fn lines(
     orders_max: usize,
 ) -> Vec<Line> {
     let room = height.saturating_sub(1);
-    let mut lines = if let Mode::Details(row) = &view.mode {
+    let mut lines = if let Mode::Details { row, .. } = &view.mode {
         details(view.table, row, width)
     } else {
         let mut lines = summary(dashboard, width, room.saturating_sub(TABLE_LINES_MIN));
@@ -133,7 +133,8 @@ fn help(view: &View, width: usize) -> String {
         "orders"
     };
     match view.mode {
-        Mode::Details(_) => "q quit  Esc back".to_owned(),
+        Mode::Details { is_old: true, .. } => "q quit  Esc back  ! OLD: not in the last look".to_owned(),
+        Mode::Details { .. } => "q quit  Esc back".to_owned(),
         Mode::Search => format!("/{}_", view.search),
         Mode::List if !view.search.is_empty() => format!("q quit  Esc all  {} match /{}", view.rows.len(), view.search),
         Mode::List if width >= WIDE => {

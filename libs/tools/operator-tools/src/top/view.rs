@@ -18,7 +18,10 @@ pub(super) enum Mode {
     List,
     Search,
     /// The row is a copy, because an order may leave the list while its details are open.
-    Details(Row),
+    Details {
+        row: Row,
+        is_old: bool,
+    },
 }
 
 #[derive(Debug)]
@@ -50,10 +53,10 @@ impl View {
     /// Takes the rows from a snapshot.
     pub(super) fn refresh(&mut self, snapshot: &Snapshot) {
         self.rows = self.table.rows(snapshot);
-        if let Mode::Details(open) = &mut self.mode
-            && let Some(newer) = self.rows.iter().find(|row| row.id() == open.id())
-        {
-            open.clone_from(newer);
+        if let Mode::Details { row: open, is_old } = &mut self.mode {
+            let newer = self.rows.iter().find(|row| row.id() == open.id());
+            *is_old = newer.is_none();
+            *open = newer.unwrap_or(open).clone();
         }
         let search = self.search.to_lowercase();
         self.rows.retain(|row| row.contains(&search));
@@ -76,12 +79,13 @@ impl View {
         let has_control = key.modifiers.contains(KeyModifiers::CONTROL);
         match (&self.mode, key.code) {
             (_, KeyCode::Char('c')) if has_control => return ControlFlow::Break(()),
+            (Mode::Search, KeyCode::Char('h')) if has_control => self.press_in_search(KeyCode::Backspace),
             _ if has_control => {}
             (Mode::Search, code) => self.press_in_search(code),
             (_, KeyCode::Char('q')) => return ControlFlow::Break(()),
             (Mode::List, code) => self.press_in_list(code),
-            (Mode::Details(_), KeyCode::Enter | KeyCode::Esc) => self.mode = Mode::List,
-            (Mode::Details(_), _) => {}
+            (Mode::Details { .. }, KeyCode::Enter | KeyCode::Esc) => self.mode = Mode::List,
+            (Mode::Details { .. }, _) => {}
         }
         ControlFlow::Continue(())
     }
@@ -110,7 +114,13 @@ impl View {
             KeyCode::PageDown => self.move_by(PAGE_ROWS),
             KeyCode::Home => self.selected = None,
             KeyCode::End => self.move_by(isize::MAX),
-            KeyCode::Enter => self.mode = self.rows.get(self.cursor()).cloned().map_or(Mode::List, Mode::Details),
+            KeyCode::Enter => {
+                self.mode = self
+                    .rows
+                    .get(self.cursor())
+                    .cloned()
+                    .map_or(Mode::List, |row| Mode::Details { row, is_old: false })
+            }
             _ => {}
         }
     }
