@@ -120,7 +120,7 @@ function showMapState(scene) {
 function noteAnswer() {
   state.heardAt = performance.now();
   clearTimeout(state.silenceTimer);
-  state.silenceTimer = setTimeout(showLink, SILENCE_MAX_MS + TABLES_EVERY_MS);
+  state.silenceTimer = setTimeout(showLink, SILENCE_MAX_MS + 50); // a timer may fire a little early
   if (document.hidden) showLink();
 }
 

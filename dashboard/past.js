@@ -20,6 +20,18 @@ function orderAt(order, at) {
   return then;
 }
 
+/** A frame's counts of orders by status, with the steps that these orders have taken since. */
+function countsAfter(frame, orders) {
+  const counts = { ...frame.deliveries };
+  for (const { status, history } of orders) {
+    if (!(history.at(-1)?.at > frame.at)) continue;
+    const before = history.findLast((step) => step.at <= frame.at)?.status;
+    if (counts[before] > 0) counts[before] -= 1;
+    counts[status] += 1;
+  }
+  return counts;
+}
+
 export class Past {
   isLive = false;
   drones = new Map();
@@ -30,6 +42,7 @@ export class Past {
   at = 0; // Unix seconds
   drawnAt = 0;
   ordersOf = {};
+  counts = null;
   frame = null;
   /** For each drone its slot, and its positions in this frame and in the next. */
   flights = [];
@@ -41,10 +54,6 @@ export class Past {
 
   get whole() {
     return this.frame !== null && this.recording.covers(this.at);
-  }
-
-  get counts() {
-    return this.frame?.deliveries;
   }
 
   now() {
@@ -60,8 +69,8 @@ export class Past {
   advance() {
     const { tracks, recording: { frames } } = this;
     if (!this.recording.covers(this.at)) return false;
-    this.updateOrders();
     const index = frames.findLastIndex((frame) => frame.at <= this.at);
+    this.updateOrders(frames[index]);
     if (frames[index] === this.frame && this.at === this.drawnAt) return false;
     const [frame, next = frame] = frames.slice(index, index + 2);
     if (frame !== this.frame) this.turnTo(frame, next);
@@ -78,13 +87,14 @@ export class Past {
     return true;
   }
 
-  /** Orders follow each second, also where frames are further apart. */
-  updateOrders() {
+  /** Orders and their counts follow each second, also where frames are further apart. */
+  updateOrders(frame) {
     const { orders: fetched, store } = this.recording;
     const second = Math.floor(this.at);
-    if (second === this.ordersOf.second && fetched === this.ordersOf.fetched) return;
+    if (second === this.ordersOf.second && fetched === this.ordersOf.fetched && frame === this.frame) return;
     this.ordersOf = { second, fetched };
     this.orders = byId([...byId([...fetched, ...store.orders.values()]).values()].map((order) => orderAt(order, second)).filter(Boolean));
+    this.counts = countsAfter(frame, this.orders.values());
     this.open = byId([...this.orders.values()].filter(({ status }) => OPEN.has(status)));
     this.orderChanges += 1;
   }

@@ -194,9 +194,10 @@ def plays_back(checks: Checks, page: Page, url: str, moment: int) -> None:
         return column(page, "orders", 2), set(column(page, "fleet", 4)), text_of(page, "#count-delivered")
 
     checks.check("playback: so are both tables", wait_for(lambda: shown() == wanted, SHOWN_SEC, page), shown())
-    press(page, "Speed 1×")
     press(page, "Play")
     checks.check("playback: they move on", *shows(page, "#orders", "in flight"))
+    press(page, "Speed 1×")
+    press(page, "Speed 4×")
     checks.check("playback: it ends in the present", wait_for(lambda: "at=" not in page.url, DELIVERED_SEC, page), page.url)
     page.goto(f"{url}/dashboard#live?at={moment - 3600}")
     checks.check("playback: a moment that is not kept says so", *shows(page, "#notice", f"begins at .*{CLOCK}"))
