@@ -4,7 +4,7 @@
 //! its drone busy → idle. The order comes first, so its record alone decides every race:
 //!
 //! - If somebody notes the pick-up or a cancellation first, the first CAS is refused and nothing changes.
-//! - If the drone reaches the pick-up between the two, the second CAS is refused, and the first is undone.
+//! - If the drone reaches the pick-up between the two, the second CAS is refused, and the order is assigned to it again.
 //! - A drone flies an order only while the order's record names it, so it stops flying there at the first CAS.
 //! - If the dispatcher is killed after the first CAS, the order waits while a drone is busy with it. Reconciling gives it to that drone again, or frees the
 //!   drone if another one has taken the order.
@@ -132,7 +132,8 @@ impl Context<'_> {
         }
     }
 
-    /// The drone came to the pick-up at this very moment: it shall have its order again, as if nothing had been.
+    /// The drone came to the pick-up at this very moment: it gets its order again, and no swap is counted. The history keeps
+    /// both steps, because watchers have seen the order wait.
     async fn restore(
         &self,
         pair: &Assignment,
@@ -140,8 +141,15 @@ impl Context<'_> {
         waiting: Stored<Delivery>,
         drone: Stored<Drone>,
     ) -> Attempt {
+        let Ok(assigned) = waiting.record.assign(&pair.drone_id, self.now) else {
+            return Attempt::default();
+        };
+        let record = Delivery {
+            swaps: before.swaps,
+            ..assigned.expecting(before.outlook())
+        };
         let key = keys::delivery(&pair.delivery_id);
-        let swap = match op::cas(key.clone(), Some(&waiting.version), &before) {
+        let swap = match op::cas(key.clone(), Some(&waiting.version), &record) {
             Ok(op) => self.store.batch(vec![op], false).await,
             Err(error) => Err(error),
         };
@@ -152,7 +160,6 @@ impl Context<'_> {
             Ok(None) => return Attempt::default(),
         };
         let (delivery, drone) = if let Swap::Done(version) = swap {
-            let record = before;
             (Some(Stored { record, version }), Some(drone))
         } else {
             // Somebody else has it, or it was cancelled.

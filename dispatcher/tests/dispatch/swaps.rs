@@ -246,7 +246,7 @@ async fn a_pick_up_or_a_cancellation_at_any_moment_of_a_swap_has_won() {
 
 #[tokio::test]
 async fn a_drone_that_arrives_at_any_moment_of_a_swap_keeps_its_order() {
-    let (mut at, mut kept) = (0, 0);
+    let (mut at, mut kept, mut restored) = (0, 0, 0);
     while let Some((before, after)) = race(at, Interruption::Arrival).await {
         if before.drone_id.as_deref() == Some("drone-1") {
             // Whatever else is written, it is drone-1 that has it, as before.
@@ -255,11 +255,18 @@ async fn a_drone_that_arrives_at_any_moment_of_a_swap_keeps_its_order() {
                 (Some("drone-1"), 0),
                 "call {at}"
             );
+            assert!(after.history.starts_with(&before.history), "call {at}");
+            restored += usize::from(
+                after.history[1..]
+                    .iter()
+                    .any(|step| step.status == DeliveryStatus::Pending),
+            );
             kept += 1;
         }
         at += 1;
     }
     assert!(kept >= 5 && at > kept, "{kept} of {at}");
+    assert!(restored > 0, "a take-back that was undone stays in the history");
 }
 
 #[tokio::test]
