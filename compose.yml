@@ -6,7 +6,7 @@
 # Works with today's `docker compose` and with docker-compose 1.29.2.
 # Every ${NAME:-default} can be set in the environment or in a file `.env` next to this one. Program settings that are
 # listed without a value are handed on when set, else the program's own default holds (`--help` lists them).
-# Ports are published on 127.0.0.1 only; BIND_ADDR=0.0.0.0 opens them to the network. Change RABBIT_PASS first.
+# Ports are published on 127.0.0.1 only; BIND_ADDR=0.0.0.0 opens them to the network. Read docs/security.md first.
 
 # What containers may do: write to their volumes, and nothing that needs root's capabilities.
 x-hardened: &hardened
@@ -50,9 +50,21 @@ x-traces: &traces
 #   services:
 #     gateway: { secrets: [rabbit_pass], environment: { RABBIT_PASS: "", RABBIT_PASS_FILE: /run/secrets/rabbit_pass } }
 # and for the broker, once: docker compose exec -T rabbitmq rabbitmqctl change_password drone < rabbit_pass
-# Public names and pages of other sites that are let in: docs/operations.md.
+
+# Who is let in. Public names and pages of other sites: docs/operations.md. Keys: compose.secure.yml and docs/security.md.
 x-door: &door
   HOSTS:
+  SECURE:
+  SECRET:
+  JWT_ISSUER:
+  JWT_AUDIENCE:
+  AUDIT_KEEP_DAYS:
+
+# Other machines cannot reach a service without a published port, so it need not warn of being open.
+x-inner-door: &inner_door
+  <<: *door
+  SECURE: ${SECURE:-0}
+  KV_URL: http://kvfront:9000
 
 x-broker: &broker
   RABBIT_URL: amqp://rabbitmq:5672/%2f
@@ -65,6 +77,7 @@ x-kvstore: &kvstore
   environment: &kvstore_environment
     <<: [*common, *door]
     DB_FILE: /data/kv_store.db
+    KV_URL: http://kvfront:9000
     MAX_CACHE_ITEMS:
     MAX_CACHE_SIZE_BYTES:
     MAX_CLOCK_SKEW_MS:
@@ -161,8 +174,7 @@ services:
     <<: *service
     command: ["/usr/local/bin/gateway"]
     environment:
-      <<: [*common, *door, *broker, *traces]
-      KV_URL: http://kvfront:9000
+      <<: [*common, *inner_door, *broker, *traces]
       DELIVERY_REQ_QUEUE:
       DELIVERY_STATUS_QUEUE:
       GRID_ROWS:
@@ -193,6 +205,7 @@ services:
       <<: [*common, *door, *traces]
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${LB_PORT:-8080}
       TARGET_URL: http://gateway:8000
+      KV_URL: http://kvfront:9000
       ROUTES: "/api/v1=http://distributor:8300,/api/v1/workflows=http://workflow:8400,/api/v1/workflow-definitions=http://workflow:8400,\
         /api/v1/events=http://workflow:8400,/api/v1/services=http://workflow:8400"
       LB_RESOLVE_TTL_SEC:
@@ -210,6 +223,9 @@ services:
       LB_MAX_CONNECTIONS:
       LB_MAX_CONNECTIONS_PER_CLIENT:
       LB_MAX_REQUESTS:
+      LB_MAX_STREAMS:
+      LB_CERT: # files in the container; compose.tls.yml mounts /certs
+      LB_KEY:
       LB_MAX_HEAD_BYTES:
       LB_MAX_URI_BYTES:
       LB_MAX_BODY_BYTES:
@@ -242,8 +258,7 @@ services:
     <<: *service
     command: ["/usr/local/bin/dispatcher"]
     environment:
-      <<: [*common, *door, *broker, *traces]
-      KV_URL: http://kvfront:9000
+      <<: [*common, *inner_door, *broker, *traces]
       DRONE_POOL_MAX: ${DRONE_POOL_MAX:-18}
       BASE_ACTIVE: ${BASE_ACTIVE:-6}
       SCALE_RATIO: ${SCALE_RATIO:-1}
@@ -283,8 +298,7 @@ services:
     <<: *service
     command: ["/usr/local/bin/drone-sim"]
     environment:
-      <<: [*common, *door, *broker, *traces]
-      KV_URL: http://kvfront:9000
+      <<: [*common, *inner_door, *broker, *traces]
       DRONE_POOL_MAX: ${DRONE_POOL_MAX:-18}
       DRONE_TICK_SEC: ${DRONE_TICK_SEC:-0.375}
       BATTERY_PER_KM: ${BATTERY_PER_KM:-2}
@@ -307,8 +321,7 @@ services:
     <<: *service
     command: ["/usr/local/bin/distributor"]
     environment:
-      <<: [*common, *door]
-      KV_URL: http://kvfront:9000
+      <<: [*common, *inner_door]
       DB_FILE: /data/distributor.db
       SECRETS_KEY_FILE: /data/distributor.key
       KEEP_MAX_GB:
@@ -331,7 +344,7 @@ services:
     <<: *service
     command: ["/usr/local/bin/workflow"]
     environment:
-      <<: [*common, *door]
+      <<: [*common, *inner_door]
       DB_FILE: /data/workflow.db
       SERVICES: ${SERVICES:-gateway=http://lb:8080,distributor=http://distributor:8300/api/v1,workflow=http://workflow:8400/api/v1}
       KEEP_DAYS:
@@ -350,6 +363,7 @@ services:
     environment:
       <<: *common
       LB_URL: http://lb:8080
+      SECRET:
       LOW_RPS: ${LOW_RPS:-0.2}
       PEAK_SEC: ${PEAK_SEC:-7}
       TOTAL:

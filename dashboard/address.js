@@ -1,5 +1,7 @@
 // The address holds what the page shows, as `#view?name=value&…`. So a view survives a reload and can be sent to a colleague.
 
+import "/dashboard/session.js"; // takes a log-in link out of the address first
+
 const VIEWS = ["live", "cluster", "webhooks", "workflows"];
 
 /** Each view keeps its parameters while another one is shown. */

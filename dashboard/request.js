@@ -1,6 +1,7 @@
 // Requests to the page's own origin.
 
 import { addWords, t } from "/dashboard/i18n.js";
+import { checkSession } from "/dashboard/session.js";
 
 addWords({
   "request.status": ["status {status}", "stato {status}"],
@@ -25,6 +26,7 @@ export async function request(path, { body, method = body ? "POST" : "GET", head
   if (Math.abs(offset - clockOffsetSec) > CLOCK_TOLERANCE_SEC) clockOffsetSec = offset;
   if (answer.ok) return answer.json();
   const { status } = answer;
+  if (status === 401) checkSession();
   const refusal = await answer.json().catch(() => null);
   throw Object.assign(new Error(refusal?.message ?? refusal?.detail ?? t("request.status", { status })), { status });
 }

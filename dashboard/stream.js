@@ -7,6 +7,7 @@
 // After a disconnect it reconnects by itself: at once, and then with growing pauses up to RETRY_MAX_MS. It resumes
 // after the last event if the gateway still has the following ones, and gets a snapshot otherwise.
 
+import { request } from "/dashboard/request.js";
 import { inTurn } from "/dashboard/turns.js";
 
 /**
@@ -31,7 +32,6 @@ const QUIET_MAX_MS = 60_000; // that limit grows up to this while new connection
 const WATCH_EVERY_MS = 500;
 const STATS_EVERY_MS = 500;
 const BEAT_EVERY_MS = 1000;
-const STATS_TIMEOUT_MS = 4000;
 const STATS_EVERY_HIDDEN_MS = 15_000;
 const FOLLOWER_SILENT_MS = 5000; // after this silence of the other tabs, there are none to forward events to
 const LEADER_SILENT_MS = 4000; // after this silence, the leader counts as frozen
@@ -120,8 +120,7 @@ class StatsAsker {
     this.asking = true;
     this.askedMs = performance.now();
     try {
-      const answer = await fetch("/stats", { signal: AbortSignal.timeout(STATS_TIMEOUT_MS) });
-      if (answer.ok) this.pass({ ...(await answer.json()), answered_in_ms: performance.now() - this.askedMs });
+      this.pass({ ...(await request("/stats")), answered_in_ms: performance.now() - this.askedMs });
     } catch {
       // The stream shows whether the gateway is available.
     } finally {

@@ -7,6 +7,7 @@ import pathlib
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import time
@@ -38,6 +39,24 @@ class Checks:
             self.failed += 1
             print(f"not ok - {self.area}: {what}: {why}", flush=True)
         return holds
+
+
+def wait_for(condition, limit_sec, every_sec=0.25):
+    """The first true value of `condition()`, or its last value when the time is up."""
+    deadline = time.monotonic() + limit_sec
+    while True:
+        value = condition()
+        if value or time.monotonic() > deadline:
+            return value
+        time.sleep(every_sec)
+
+
+def reserve_port(stack: contextlib.ExitStack) -> int:
+    """A port for a server that must be told one. It stays bound without listening, so the system gives it to nobody else."""
+    holder = stack.enter_context(socket.socket())
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    return holder.getsockname()[1]
 
 
 def call(url: str, body: "dict | None" = None) -> dict:

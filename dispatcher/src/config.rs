@@ -165,7 +165,7 @@ pub struct Config {
     #[command(flatten)]
     pub traces: TraceArgs,
 
-    /// What browsers may do on behalf of other pages.
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 
@@ -179,6 +179,7 @@ impl Config {
     #[must_use]
     pub fn rules(&self) -> Rules {
         Rules {
+            trusts_drones: !self.door.security.is_on(),
             energy: EnergyModel {
                 battery_per_km: self.battery_per_km,
                 safety_margin_pct: self.safety_margin_pct,
@@ -222,6 +223,10 @@ impl Program for Config {
 
     fn common(&self) -> &CommonArgs {
         &self.common
+    }
+
+    fn door(&self) -> Option<&DoorArgs> {
+        Some(&self.door)
     }
 
     fn listen(&self) -> Option<SocketAddr> {

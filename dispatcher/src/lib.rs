@@ -35,12 +35,11 @@ mod traces;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
-use axum::routing::get;
+use access::{Access, KeySource};
 use bus::Bus;
-use kv_client::{Kv, Options};
-use serde_json::json;
-use service::http::{Limits, serve_router, with_common_routes};
+use kv_client::Options;
+use service::auth::Right;
+use service::http::{Routes, Server, health, serve_router};
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Heartbeat, Running, Shutdown, Tasks};
@@ -62,7 +61,9 @@ use crate::metrics::DispatchMetrics;
 /// When the settings cannot be used.
 pub fn run_with_rabbit(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     let (url, login) = (config.rabbit_url.clone(), config.rabbit_login.clone());
-    bus::serve_with_rabbit(&url, &login, |bus| run(config, listener, bus, shutdown))
+    bus::serve_with_rabbit(&url, &login, config.door.security.clone(), |bus| {
+        run(config, listener, bus, shutdown)
+    })
 }
 
 /// Runs a dispatcher until `shutdown`: serves `/health`, `/ready` and `/metrics` on `listener`, and dispatches. It keeps no
@@ -75,7 +76,8 @@ pub fn run(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: S
 }
 
 async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: Shutdown) -> anyhow::Result<()> {
-    let kv = Kv::new(&config.kv_url, Options::default())?;
+    let access = Access::new(Config::NAME, &config.door, KeySource::Optional(Some(&config.kv_url)))?;
+    let kv = access.kv(&config.kv_url, Options::default())?;
     let metrics = Metrics::new("dispatcher");
     let dispatch_metrics = DispatchMetrics::new(&metrics);
     let tasks = Tasks::new(shutdown.clone());
@@ -121,9 +123,10 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     tasks.spawn("delivery_status", alive, move |beat, shutdown| {
         publish_status(bus, status, messages, dispatch_metrics, beat, shutdown)
     });
-    let router = Router::new().route("/health", get(|| async { axum::Json(json!({"status": "ok"})) }));
-    let router = with_common_routes(router, tasks.clone(), metrics, BODY_MAX_BYTES);
-    serve_router(listener, router, Limits::from(config.door), shutdown).await;
+    let routes = Routes::new().get("/health", Right::Public, health);
+    let router = Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(routes);
+    access.start(&tasks);
+    serve_router(listener, router, access.limits(), shutdown).await;
     tasks.stop().await;
     Ok(())
 }

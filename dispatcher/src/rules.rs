@@ -44,6 +44,8 @@ pub struct Rules {
     pub autoscale: Option<Autoscale>,
     /// `DEBUG_CHARGE`: log decisions about charging.
     pub debug_charge: bool,
+    /// Whether a drone that is busy with a waiting order gets it. With `SECURE=1` no drone may choose its orders.
+    pub trusts_drones: bool,
 }
 
 impl Rules {

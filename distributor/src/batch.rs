@@ -25,7 +25,7 @@ pub(crate) struct Batch {
     #[serde(default)]
     tenant_id: Option<String>,
     #[serde(deserialize_with = "objects")]
-    distributions: Vec<Submission>,
+    pub(crate) distributions: Vec<Submission>,
     #[serde(default, deserialize_with = "object")]
     pub(crate) options: Options,
 }

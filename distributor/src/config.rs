@@ -78,7 +78,7 @@ pub struct Config {
     #[arg(long, env = "ALLOW_HOSTS", value_delimiter = ',', value_name = "SERVERS")]
     pub allow_hosts: Vec<String>,
 
-    /// What browsers may do on behalf of other pages.
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 
@@ -92,6 +92,10 @@ impl Program for Config {
 
     fn common(&self) -> &CommonArgs {
         &self.common
+    }
+
+    fn door(&self) -> Option<&DoorArgs> {
+        Some(&self.door)
     }
 
     fn listen(&self) -> Option<SocketAddr> {

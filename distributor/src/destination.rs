@@ -87,11 +87,14 @@ pub(crate) struct Access {
 }
 
 impl Access {
+    fn has_login(&self) -> bool {
+        self.password.is_some() || self.private_key.is_some()
+    }
+
     /// The same with the fields that are here.
     fn applied_to(self, old: Self) -> Self {
         // A new login takes the place of the old one, of whatever kind.
-        let has_login = self.password.is_some() || self.private_key.is_some();
-        let (old_password, old_key) = if has_login {
+        let (old_password, old_key) = if self.has_login() {
             (None, None)
         } else {
             (old.password, old.private_key)
@@ -225,7 +228,36 @@ impl Configuration {
     }
 }
 
+/// The beginning of a URL, up to its host and port.
+pub(crate) fn server_of(url: &str) -> String {
+    url.split(['/', '?', '#']).take(3).collect::<Vec<_>>().join("/")
+}
+
 impl Registration {
+    /// Refuses to send stored secrets to another address. They may have come from somebody with more rights.
+    pub(crate) fn check_move(&self, old: &Configuration) -> Result<(), Refusal> {
+        let is_moved = |change: &&ConfigurationChange| change.endpoint.as_ref().is_some_and(|new| *new != old.endpoint);
+        let Some(change) = self.configuration.as_ref().filter(is_moved) else {
+            return Ok(());
+        };
+
+        let kept = [
+            ("headers", !old.headers.is_empty() && change.headers.is_none()),
+            (
+                "secret_key",
+                old.access.secret_key.is_some() && change.access.secret_key.is_none(),
+            ),
+            ("password", old.access.has_login() && !change.access.has_login()),
+        ];
+        match kept.iter().find(|(_, is_kept)| *is_kept) {
+            Some((field, _)) => Err(Refusal::invalid(
+                format!("configuration.{field}"),
+                "missing; a new endpoint needs it again",
+            )),
+            None => Ok(()),
+        }
+    }
+
     fn check(&self, channels: &Channels) -> Result<(), Refusal> {
         if let Some(name) = &self.name {
             check_name("name", name)?;
@@ -420,6 +452,7 @@ impl Destination {
                 self.configuration.protocol.name().into(),
             ],
         )?;
+
         let details = serde_json::json!({ "name": self.name, "status": self.status.name() });
         audit::note(tx, owner, action, ("destination", &self.id), &details, now)?;
         Ok(health::plan(tx, self, now)?)

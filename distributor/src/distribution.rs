@@ -15,7 +15,7 @@ use crate::audience::Subscriber;
 use crate::audit;
 use crate::batch::{self, Place};
 use crate::channels::Protocol;
-use crate::destination::Configuration;
+use crate::destination::{Configuration, server_of};
 use crate::reporting;
 use crate::status;
 use crate::vault::Vault;
@@ -120,7 +120,7 @@ pub(crate) fn unregistered(vault: &Vault, name: &str, configuration: &Configurat
     let lane = match configuration.protocol {
         // One server of the operator's sends them all.
         Protocol::Email | Protocol::Amqp => configuration.protocol.name().to_owned(),
-        _ => configuration.endpoint.split('/').take(3).collect::<Vec<_>>().join("/"),
+        _ => server_of(&configuration.endpoint),
     };
     Ok(Receiver {
         destination_id: None,
@@ -202,11 +202,16 @@ impl<'a> NewDistribution<'a> {
                     receiver.target.as_ref().into(),
                 ],
             )?;
+            // A failure pauses its lane, and must not hold up other tenants who use the same server.
+            let lane = match receiver.destination_id {
+                Some(_) => receiver.lane.clone(),
+                None => format!("{} {}", self.owner, receiver.lane),
+            };
             let job = NewJob {
                 id: &delivery,
                 kind: "deliver",
                 body: "",
-                lane: &receiver.lane,
+                lane: &lane,
                 priority: self.priority.into(),
                 due_at: if is_held { queue::HELD } else { now },
                 expires_at: if is_held { queue::HELD } else { self.expires_at },

@@ -34,6 +34,7 @@ mod health;
 mod openapi;
 mod orders;
 mod privacy;
+mod quota;
 mod reporting;
 mod rules;
 mod run;

@@ -1,8 +1,11 @@
 //! Events from orders: each new entry in the `history` of an order's record in the KV is one event.
 //!
+//! Only the order's own tenant hears of it.
+//!
 //! One transaction creates the deliveries of an event and notes the entry in `orders_followed`. So no event is lost or
 //! created twice, although the KV's feed may repeat a change. While nobody subscribes, the KV is not asked at all.
 
+use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +17,7 @@ use kv_api::RawValue;
 use kv_client::{Change, Kv, WatchEvent};
 use lru::LruCache;
 use serde::Deserialize;
+use service::auth::tenant_of;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::{Mutex, Notify, watch};
 
@@ -21,8 +25,6 @@ use crate::audience::{Audience, Event};
 use crate::distribution::NewDistribution;
 use crate::vault::Vault;
 
-/// The tenant whose orders these are.
-const OWNER: &str = "default";
 /// A repeated request can create an order under an id that is up to a day old.
 pub(crate) const LOOK_BACK_MS: i64 = 25 * 3_600_000;
 /// Orders read at a time.
@@ -227,14 +229,11 @@ impl Interest {
     pub(crate) async fn look(&self) -> Result<(), DbError> {
         let _turn = self.turn.lock().await;
         let now = self.clock.now();
-        let wanted = "SELECT 1 FROM destinations WHERE owner = $1 AND events <> '[]' AND status <> 'deprecated'
-             UNION ALL SELECT 1 FROM report_subscriptions WHERE owner = $1 AND follows_orders = 1
-             UNION ALL SELECT 1 FROM distribution_rules WHERE owner = $1 AND is_enabled = 1
-             UNION ALL SELECT 1 FROM streams WHERE owner = $1 AND open_until > $2 LIMIT 1";
-        let found = self
-            .db
-            .read(move |tx| tx.query(wanted, &[OWNER.into(), now.into()]))
-            .await?;
+        let wanted = "SELECT 1 FROM destinations WHERE events <> '[]' AND status <> 'deprecated'
+             UNION ALL SELECT 1 FROM report_subscriptions WHERE follows_orders = 1
+             UNION ALL SELECT 1 FROM distribution_rules WHERE is_enabled = 1
+             UNION ALL SELECT 1 FROM streams WHERE open_until > $1 LIMIT 1";
+        let found = self.db.read(move |tx| tx.query(wanted, &[now.into()])).await?;
         let is_there = self.db.is_shared() || !found.is_empty();
         self.is_there
             .send_if_modified(|known| std::mem::replace(known, is_there) != is_there);
@@ -273,7 +272,7 @@ fn create_events(
     orders: &[(String, Order, Box<RawValue>)],
     now: i64,
 ) -> Result<(), DbError> {
-    let audience = Audience::of(tx, vault, OWNER, true, now)?;
+    let mut audiences = HashMap::new();
     for (id, order, record) in orders {
         // This also keeps other distributors from the order until the commit.
         let noted = tx.query(
@@ -285,8 +284,12 @@ fn create_events(
         let new = new_entries(&order.history, &noted.get::<String>(0)?, noted.get(1)?);
         // The feed may give an older record than the one that was read.
         let Some(last) = new.last() else { continue };
+        let Some(owner) = tenant_of(record.get()) else { continue };
+        if !audiences.contains_key(&owner) {
+            audiences.insert(owner.clone(), Audience::of(tx, vault, &owner, true, now)?);
+        }
         for entry in new {
-            create_event(tx, vault, entry, record, &audience, now)?;
+            create_event(tx, vault, entry, record, &owner, &audiences[&owner], now)?;
         }
         tx.execute(
             "UPDATE orders_followed SET last_entry = $2, last_at = $3, is_open = $4 WHERE order_id = $1",
@@ -316,6 +319,7 @@ fn create_event(
     vault: &Vault,
     entry: &HistoryEntry,
     record: &RawValue,
+    owner: &str,
     audience: &Audience,
     now: i64,
 ) -> Result<(), DbError> {
@@ -334,7 +338,7 @@ fn create_event(
         max_retries: None,
         priority: heard.priority.unwrap_or_default(),
         ..NewDistribution::new(
-            OWNER,
+            owner,
             event.kind,
             heard.payload.as_deref().unwrap_or(event.payload),
             now,

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::{Access, KeySource};
 use anyhow::Context;
 use jobs::{Clock, Database, DbError, Figures, Worker};
-use kv_client::Kv;
 use outbound::tls::client_config;
 use outbound::{Outbound, Rules};
 use requests::{Store, with_own_errors};
-use service::http::{Limits, serve_router, with_common_routes};
+use service::http::{Server, serve_router};
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
@@ -46,7 +46,10 @@ pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running
 }
 
 async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> anyhow::Result<()> {
-    let kv = Kv::new(&config.kv_url, kv_client::Options::default()).context("KV_URL (--kv-url)")?;
+    let access = Access::new(Config::NAME, &config.door, KeySource::Required(&config.kv_url))?;
+    let kv = access
+        .kv(&config.kv_url, kv_client::Options::default())
+        .context("KV_URL (--kv-url)")?;
     let vault = Vault::open(&config.secrets_key_file)
         .with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
     let vault = Arc::new(vault);
@@ -58,7 +61,10 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         .smtp_url
         .as_deref()
         .map(|url| Mailer::new(url, &config.mail_from));
-    let broker = config.amqp_url.as_deref().map(|url| Broker::new(url, &shutdown));
+    let broker = config
+        .amqp_url
+        .as_deref()
+        .map(|url| Broker::new(url, &config.door.security, &shutdown));
     let channels = Channels {
         http: Outbound::new(rules, config.ca_file.as_deref()).context("CA_FILE (--ca-file)")?,
         mail: mail.transpose()?,
@@ -73,6 +79,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         .with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
     let metrics = Metrics::new(Config::NAME);
     let tasks = Tasks::new(shutdown.clone());
+    access.start(&tasks);
     let clock = Clock::system();
     let wake = Arc::new(Notify::new());
     // Both are positive, and a file of more bytes does not exist.
@@ -135,9 +142,9 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         room,
         tasks: tasks.clone(),
     });
-    let router = api::routes(metrics.clone()).with_state(app);
-    let router = with_common_routes(router, tasks.clone(), metrics, BODY_MAX_BYTES);
-    serve_router(listener, with_own_errors(router), Limits::from(config.door), shutdown).await;
+    let routes = api::routes(metrics.clone()).with_state(app);
+    let router = Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(routes);
+    serve_router(listener, with_own_errors(router), access.limits(), shutdown).await;
     tasks.stop().await;
     Ok(())
 }

@@ -3,6 +3,7 @@
 
 import json
 import math
+import os
 import sys
 import time
 import urllib.error
@@ -10,6 +11,7 @@ import urllib.request
 
 NAME = sys.argv[1] if len(sys.argv) > 1 else "my-drone"
 KV = sys.argv[2] if len(sys.argv) > 2 else "http://127.0.0.1:9000"
+HEADERS = {"X-API-Key": os.environ.get("API_KEY", "")}  # with SECURE=1: a key with the role drone:NAME
 REPORT_EVERY_SEC = 0.25
 
 
@@ -36,7 +38,7 @@ class Craft:
 def call(method, path, body=None):
     """The answer of the KV; None for a key that is not there."""
     data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(KV + path, data, method=method)
+    request = urllib.request.Request(KV + path, data, HEADERS, method=method)
     try:
         with urllib.request.urlopen(request, timeout=5) as answer:
             return json.load(answer)

@@ -101,7 +101,7 @@ pub struct Config {
     #[command(flatten)]
     pub traces: TraceArgs,
 
-    /// What browsers may do on behalf of other pages.
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 
@@ -174,6 +174,10 @@ impl Program for Config {
         &self.common
     }
 
+    fn door(&self) -> Option<&DoorArgs> {
+        Some(&self.door)
+    }
+
     fn listen(&self) -> Option<SocketAddr> {
         Some(self.listen)
     }
@@ -240,7 +244,7 @@ mod tests {
             error.contains("SHARD") && error.contains("1/4 with DRONE_POOL_MAX 3"),
             "{error}"
         );
-        let config: Config = try_parse_from(["drone-sim", "--kv-url", "https://x"]).unwrap();
+        let config: Config = try_parse_from(["drone-sim", "--kv-url", "ftp://x"]).unwrap();
         assert!(config.validate().unwrap_err().to_string().contains("KV_URL"));
     }
 }

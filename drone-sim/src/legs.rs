@@ -11,7 +11,7 @@ use domain::delivery::Delivery;
 use domain::drone::Drone;
 use domain::geo::Point;
 use domain::keys;
-use kv_api::MAX_BATCH_OPS;
+use kv_api::{MAX_BATCH_OPS, check_key};
 use kv_client::{Kv, KvError, op};
 use trace::Context;
 
@@ -58,7 +58,11 @@ impl Legs {
             .filter(|drone| changed(drone) || self.is_due(drone, steady_sec))
             .filter_map(|drone| drone.current_delivery.as_deref())
             .collect();
-        let due: Vec<&str> = due.into_iter().collect();
+        // A drone may write any id, and one bad key would fail the whole batch.
+        let due: Vec<&str> = due
+            .into_iter()
+            .filter(|id| check_key(&keys::delivery(id)).is_ok())
+            .collect();
         for ids in due.chunks(MAX_BATCH_OPS) {
             let ops = ids.iter().map(|id| op::get(keys::delivery(id))).collect();
             for (id, result) in ids.iter().zip(kv.batch(ops, false).await?) {

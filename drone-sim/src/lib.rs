@@ -21,14 +21,14 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::{Access, KeySource};
 use anyhow::Context;
-use axum::Router;
-use axum::routing::get;
 use bus::{Bus, Topic};
 use kv_client::{Kv, KvError, Options};
 use rand::RngExt;
 use rand::rngs::StdRng;
-use service::http::{Limits, serve_router, with_common_routes};
+use service::auth::Right;
+use service::http::{Routes, Server, health, serve_router};
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Heartbeat, Running, Shutdown, Tasks};
@@ -72,7 +72,9 @@ const BODY_LIMIT_BYTES: usize = 1_024;
 /// When the settings cannot be used.
 pub fn run_with_rabbit(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     let (url, login) = (config.rabbit_url.clone(), config.rabbit_login.clone());
-    bus::serve_with_rabbit(&url, &login, |bus| run(config, listener, bus, shutdown))
+    bus::serve_with_rabbit(&url, &login, config.door.security.clone(), |bus| {
+        run(config, listener, bus, shutdown)
+    })
 }
 
 /// Runs the fleet until `shutdown`. An unreachable KV or bus is not an error.
@@ -85,15 +87,17 @@ pub fn run(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: S
 
 async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: Shutdown) -> anyhow::Result<()> {
     config.validate()?;
+    let access = Access::new(Config::NAME, &config.door, KeySource::Optional(Some(&config.kv_url)))?;
     // No retries of reads: the next tick reads again.
-    let kv = Kv::new(
-        &config.kv_url,
-        Options {
-            read_retries: 0,
-            ..Options::default()
-        },
-    )
-    .context("KV_URL (--kv-url)")?;
+    let kv = access
+        .kv(
+            &config.kv_url,
+            Options {
+                read_retries: 0,
+                ..Options::default()
+            },
+        )
+        .context("KV_URL (--kv-url)")?;
     let metrics = Metrics::new(Config::NAME);
     let counts = FleetMetrics::new(&metrics);
     let tasks = Tasks::new(shutdown.child());
@@ -105,7 +109,6 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     tasks.spawn("events", telemetry::MAX_SILENCE, |beat, shutdown| {
         publisher.publish(bus, topic, rand::make_rng(), beat, shutdown)
     });
-    let limits = Limits::from(config.door.clone());
     let silence = TICK_SILENCE.max(config.tick() * 10);
     let ticker = Ticker {
         kv,
@@ -118,14 +121,10 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     };
     tasks.spawn("ticks", silence, |beat, shutdown| ticker.run(beat, shutdown));
 
-    let health = get(|| async { axum::Json(serde_json::json!({"status": "ok"})) });
-    let router = with_common_routes(
-        Router::new().route("/health", health),
-        tasks.clone(),
-        metrics,
-        BODY_LIMIT_BYTES,
-    );
-    serve_router(listener, router, limits, shutdown).await;
+    let routes = Routes::new().get("/health", Right::Public, health);
+    let router = Server::new(tasks.clone(), metrics, BODY_LIMIT_BYTES, access.guard()).router(routes);
+    access.start(&tasks);
+    serve_router(listener, router, access.limits(), shutdown).await;
     tasks.stop().await;
     Ok(())
 }

@@ -23,6 +23,7 @@ pub struct Cli {
 
 /// What the command can do.
 #[derive(Debug, Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a program has only one")]
 pub enum Command {
     /// Run the whole system in this process (what happens when no command is given)
     Up(UpArgs),
@@ -31,6 +32,12 @@ pub enum Command {
     /// Measure how fast it is
     #[command(subcommand)]
     Bench(Bench),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Key(Box<operator_tools::keys::Args>),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Audit(Box<operator_tools::audit::Args>),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Certs(Box<operator_tools::certs::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Doctor(Box<operator_tools::doctor::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
@@ -104,7 +111,7 @@ pub struct UpArgs {
     #[arg(long, env = "BIND_ADDR", default_value = "127.0.0.1", value_name = "ADDRESS")]
     pub bind: IpAddr,
 
-    /// What browsers may do on behalf of other pages.
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 

@@ -5,18 +5,20 @@
 //!   loopback interface like separate programs, and use the in-process bus or RabbitMQ.
 //! - `bench kv` measures the KV beside etcd and Redis (crate `kv-bench`).
 //! - `simulate` compares dispatch policies under a virtual clock (crate `dispatch-bench`).
-//! - `doctor`, `kv`, `receive`, `slo`, `slo-watch`, `top` and `workflow` are the operator's tools (crate `operator-tools`).
+//! - `key`, `audit`, `certs`, `doctor`, `kv`, `receive`, `slo`, `slo-watch`, `top` and `workflow` are the operator's tools (crate `operator-tools`).
 //!
 //! Modules:
 //! - [`system`]: starts every service, and stops them in an order that loses nothing
 //! - [`ports`]: the listeners of all services
 //! - [`cli`]: the settings
+//! - `security`: what `--secure` adds
 //! - [`status`]: the live status line
 //! - [`chaos`]: failure injection
 
 pub mod chaos;
 pub mod cli;
 pub mod ports;
+mod security;
 pub mod status;
 pub mod system;
 
@@ -39,6 +41,9 @@ pub fn main() -> ExitCode {
         Command::Up(args) => run_up(&args),
         Command::Simulate(args) => dispatch_bench::main(&args),
         Command::Bench(Bench::Kv(args)) => kv_bench::main(&args),
+        Command::Key(args) => return operator_tools::keys::main(&args),
+        Command::Audit(args) => return operator_tools::audit::main(&args),
+        Command::Certs(args) => return operator_tools::certs::main(&args),
         Command::Doctor(args) => return operator_tools::doctor::main(&args),
         Command::Kv(args) => return operator_tools::kv::main(&args),
         Command::Receive(args) => return operator_tools::receive::main(&args),

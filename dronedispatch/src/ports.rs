@@ -87,14 +87,7 @@ impl Listeners {
 /// # Errors
 /// When the listener has no address.
 pub fn url(listener: &TcpListener) -> std::io::Result<String> {
-    let mut addr = listener.local_addr()?;
-    if addr.ip().is_unspecified() {
-        addr.set_ip(match addr.ip() {
-            IpAddr::V4(_) => IpAddr::from([127, 0, 0, 1]),
-            IpAddr::V6(_) => std::net::Ipv6Addr::LOCALHOST.into(),
-        });
-    }
-    Ok(format!("http://{addr}"))
+    listener.local_addr().map(service::net::own_url)
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ fn show_live(bytes: &[u8]) {
 }
 
 /// Renews the line until `shutdown`, from the figures at `stats_url`.
-pub async fn show(client: reqwest::Client, stats_url: String, shutdown: Shutdown) {
+pub async fn show(client: http_client::Client, stats_url: String, shutdown: Shutdown) {
     let is_live = io::stdout().is_terminal();
     let every = if is_live { LIVE_EVERY } else { PLAIN_EVERY };
     let mut last = String::new();
@@ -113,13 +113,13 @@ pub async fn show(client: reqwest::Client, stats_url: String, shutdown: Shutdown
     }
 }
 
-async fn figures(client: &reqwest::Client, url: &str) -> reqwest::Result<Value> {
+async fn figures(client: &http_client::Client, url: &str) -> Result<Value, http_client::Error> {
     client
         .get(url)
         .timeout(ASK_TIMEOUT)
         .send()
         .await?
-        .error_for_status()?
+        .success()?
         .json()
         .await
 }

@@ -7,9 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::Access;
 use anyhow::{Context, bail};
 use bus::{Bus, InProcess, Rabbit};
+use http_client::{Client, Options, Response};
 use kv_client::Kv;
+use service::auth::ClientArgs;
 use service::door::DoorArgs;
 use service::net::BindError;
 use service::settings::{SettingError, is_set, try_parse_from};
@@ -18,13 +21,13 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::chaos;
 use crate::chaos::bus::SwitchedBus;
 use crate::chaos::control::Control;
 use crate::chaos::switch::{Action, Switch};
 use crate::cli::{Orders, UpArgs};
 use crate::ports::{KVSTORES, Listeners, ServiceListeners, url};
 use crate::status::{self, Above};
+use crate::{chaos, security};
 
 /// Longest time from Ctrl-C until everything has ended.
 const STOP_WITHIN: Duration = Duration::from_millis(4_500);
@@ -32,7 +35,10 @@ const STOP_WITHIN: Duration = Duration::from_millis(4_500);
 const LAYER_STOP_WITHIN: Duration = Duration::from_millis(1_500);
 /// How long the system may take until it answers its first request.
 const START_WITHIN: Duration = Duration::from_secs(30);
-/// Pause between looks at whether it does.
+/// How long each request that checks this may take.
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Pause between two of them.
 const START_POLL: Duration = Duration::from_millis(50);
 
 /// The demo's settings where they differ from the programs' defaults, as in `compose.yml`: variable and
@@ -104,6 +110,8 @@ impl Layer {
 /// When a port, the data folder or a setting cannot be used, or when a service ends by itself.
 pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
     let _lock = lock_data_dir(&args.data_dir)?;
+    let args = &security::with_secret(args)?;
+    args.door.warn_if_open(args.bind);
     let listeners = Listeners::open(args.bind, args.port_base, args.gateways).await?;
     let (lb_url, kv_url) = (url(&listeners.rest.lb)?, url(&listeners.kvfront)?);
     let stats_url = format!(
@@ -111,11 +119,15 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         url(listeners.rest.gateways.first().context("at least one gateway")?)?
     );
     let store_urls = listeners.kvstores.iter().map(url).collect::<Result<Vec<_>, _>>()?;
+    let access = security::access(args, &kv_url)?;
     let bus_stop = Shutdown::new();
     let rabbit = match &args.rabbit_url {
         Some(url) => {
             let url = args.rabbit_login.complete(url);
-            Some(Rabbit::connect(&url, bus_stop.token()).context("RABBIT_URL (--rabbit-url)")?)
+            Some(
+                Rabbit::connect_secured(&url, &args.door.security, &bus_stop.token())
+                    .context("RABBIT_URL (--rabbit-url)")?,
+            )
         }
         None => None,
     };
@@ -123,7 +135,7 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         Some(rabbit) => Arc::<Rabbit>::clone(rabbit),
         None => InProcess::with_shutdown(bus_stop.token()),
     };
-    let client = reqwest::Client::builder().no_proxy().build()?;
+    let client = Client::new(access.credentials(), Options::new(ASK_TIMEOUT, ASK_TIMEOUT));
     let mut board = if args.chaos {
         Some(Switchboard::open().await?)
     } else {
@@ -144,6 +156,7 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
             lb_url: &lb_url,
             bus: &bus,
             bus_stop: &bus_stop,
+            access: &access,
         };
         let started = services.start(args, listeners.rest, board.as_mut()).await?;
         let kv = std::mem::replace(&mut layers, started);
@@ -156,6 +169,8 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
     }
     if state.is_running() {
         print_addresses(args, &lb_url, &kv_url, &store_urls);
+        security::print_login(args, &access, &lb_url).await;
+        status::say("Ctrl-C stops it.");
         let show = tokio::spawn(status::show(client, stats_url, shutdown.child()));
         state = until_end(&mut layers, &shutdown, std::future::pending()).await?;
         shutdown.stop();
@@ -213,12 +228,10 @@ impl Switchboard {
     }
 
     /// Adds a switch that can pause one drone.
-    fn add_drone(&mut self, kv_url: &str, stop: &Shutdown) -> anyhow::Result<()> {
-        let kv = Kv::new(kv_url, kv_client::Options::default())?;
+    fn add_drone(&mut self, kv: Kv, stop: &Shutdown) {
         let switch = Switch::new(("drone-1".to_owned(), "drone"), None, chaos::DRONE_ACTIONS, None);
         tokio::spawn(chaos::drone::follow(Arc::clone(&switch), kv, stop.child()));
         self.switches.push(switch);
-        Ok(())
     }
 
     fn serve(self) -> Layer {
@@ -272,6 +285,7 @@ fn start_kv(
         let names = (name.to_owned(), "kvstore");
         let switch = switch(&mut board, names, &listener, chaos::STORE_ACTIONS, Some(db_file))?;
         config.door = door(args, switch.as_ref());
+        config.kv_url = Some(url(&front)?);
         nodes.start_switched(name, listener, switch, move |listener, stop| {
             kvstore::run(config.clone(), listener, stop)
         });
@@ -290,6 +304,7 @@ struct Services<'a> {
     bus: &'a Arc<dyn Bus>,
     /// Signalled when all users of the bus have ended.
     bus_stop: &'a Shutdown,
+    access: &'a Access,
 }
 
 impl Services<'_> {
@@ -328,10 +343,17 @@ impl Services<'_> {
         distributor: Option<&str>,
         own: &str,
     ) -> anyhow::Result<workflow::Config> {
+        // Services that call back have no certificate, and only lb lets them in without one.
+        let own = if self.access.tls().is_mutual() {
+            self.lb_url
+        } else {
+            own
+        };
         let mut services = vec![format!("gateway={}", self.lb_url), format!("workflow={own}/api/v1")];
         services.extend(distributor.map(|url| format!("distributor={url}/api/v1")));
         let file = args.data_dir.join("workflow.db").into_os_string();
-        let mut config: workflow::Config = settings("workflow", [("--db-file", file)])?;
+        let mut config: workflow::Config =
+            settings("workflow", [("--db-file", file), ("--kv-url", self.kv_url.into())])?;
         // A user's own services stay; the first one of a name wins.
         config.services.extend(services);
         config.door = door(args, None);
@@ -447,7 +469,10 @@ impl Services<'_> {
         }
         let (distributors, mut routes) = self.start_optional(args, listeners.distributor, listeners.workflow)?;
         if let Some(board) = board {
-            board.add_drone(self.kv_url, self.bus_stop)?;
+            board.add_drone(
+                self.access.kv(self.kv_url, kv_client::Options::default())?,
+                self.bus_stop,
+            );
             // lb reaches the switches without a gateway. Otherwise nobody could start the last one again.
             let listener = chaos::control::open().await.context("no port for CHAOS (--chaos)")?;
             let route = lb::PathRoute::parse(&format!("/chaos={}", url(&listener)?));
@@ -458,7 +483,10 @@ impl Services<'_> {
             gateways.start("switches", |stop| gateway::run_switches(config, listener, stop));
         }
         let mut entrance = Layer::new();
-        let mut config: lb::Config = settings("lb", [("--target-url", gateway_urls.into())])?;
+        let mut config: lb::Config = settings(
+            "lb",
+            [("--target-url", gateway_urls.into()), ("--kv-url", self.kv_url.into())],
+        )?;
         config.door = door(args, None);
         // A user's own routes stay; the first one of a prefix wins.
         config.routes.extend(routes);
@@ -470,7 +498,12 @@ impl Services<'_> {
 
         let mut orders = Layer::new();
         if args.orders == Orders::Bursty {
-            let config: ordergen::Config = settings("ordergen", [("--lb-url", self.lb_url.into())])?;
+            let mut config: ordergen::Config = settings("ordergen", [("--lb-url", self.lb_url.into())])?;
+            config.secret = args.door.security.secret.clone();
+            config.client = ClientArgs {
+                api_key: None,
+                tls: args.door.security.tls.clone(),
+            };
             // With TOTAL set the generator ends by itself. The rest must go on.
             orders.start("ordergen", |stop| {
                 Box::pin(async move {
@@ -560,14 +593,14 @@ async fn until_end(
 }
 
 /// Waits until this URL answers with success.
-async fn answers(client: &reqwest::Client, url: &str) -> anyhow::Result<()> {
+async fn answers(client: &Client, url: &str) -> anyhow::Result<()> {
     let deadline = Instant::now() + START_WITHIN;
     loop {
-        let answer = client.get(url).timeout(Duration::from_secs(2)).send().await;
-        match answer.and_then(reqwest::Response::error_for_status) {
+        let answer = client.get(url).send().await;
+        match answer.and_then(Response::success) {
             Ok(_) => return Ok(()),
             Err(error) if Instant::now() > deadline => {
-                return Err(error).context(format!("the system did not answer within {START_WITHIN:?}"));
+                return Err(error).context(format!("the system did not answer within {START_WITHIN:?}: {url}"));
             }
             Err(_) => tokio::time::sleep(START_POLL).await,
         }
@@ -592,9 +625,13 @@ fn print_addresses(args: &UpArgs, lb_url: &str, kv_url: &str, store_urls: &[Stri
         args.data_dir.display()
     ));
     if args.chaos {
-        status::say("  CHAOS      whoever reaches the dashboard can stop, pause and wipe these services");
+        let who = if args.door.security.is_on() {
+            "operators"
+        } else {
+            "whoever reaches the dashboard"
+        };
+        status::say(&format!("  CHAOS      {who} can stop, pause and wipe these services"));
     }
-    status::say("Ctrl-C stops it.");
 }
 
 /// Creates the data folder and locks it, because two processes must not write the same databases.

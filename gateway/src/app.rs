@@ -9,6 +9,7 @@ use service::metrics::prometheus_client::metrics::counter::Counter;
 use crate::clock::Clock;
 use crate::feed::Feed;
 use crate::hints::HintSender;
+use crate::idempotency::OpenEntries;
 use crate::index::IndexQueue;
 use crate::listing::Listing;
 use crate::playback::Recording;
@@ -21,6 +22,7 @@ use crate::zones::Zones;
 pub(crate) struct App {
     pub(crate) kv: Kv,
     pub(crate) quorum: Quorum,
+    pub(crate) open_entries: OpenEntries,
     pub(crate) clock: Clock,
     pub(crate) zones: Arc<Zones>,
     pub(crate) listing: Listing,

@@ -15,6 +15,7 @@ use service::http::ApiError;
 
 use crate::app::App;
 use crate::error::api_error;
+use crate::listing::no_delivery;
 use crate::retry::Budget;
 use crate::traces::context_of;
 
@@ -67,7 +68,7 @@ pub(crate) async fn cancel(app: &App, id: &str) -> Result<Delivery, ApiError> {
 async fn cancel_record(app: &App, id: &str) -> Result<Result<Delivery, ApiError>, KvError> {
     let key = keys::delivery(id);
     let Some(found) = app.kv.get::<Delivery>(&key).await? else {
-        return Ok(Err(ApiError::not_found("Delivery not found")));
+        return Ok(Err(no_delivery()));
     };
     if found.value.status == DeliveryStatus::Cancelled {
         return Ok(Ok(found.value));

@@ -112,7 +112,7 @@ pub struct Config {
     #[command(flatten)]
     pub traces: TraceArgs,
 
-    /// What browsers may do on behalf of other pages.
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 
@@ -139,7 +139,9 @@ fn events_interval_ms(text: &str) -> Result<u64, String> {
 /// Empty, or a plain URL of another server.
 fn check_optional_url(setting: &str, url: &str) -> Result<(), SettingError> {
     let url = url.trim();
-    let is_plain = |uri: http::Uri| uri.scheme_str() == Some("http") && uri.host().is_some_and(|host| !host.is_empty());
+    let is_plain = |uri: http::Uri| {
+        matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some_and(|host| !host.is_empty())
+    };
     if url.is_empty() || url.parse().is_ok_and(is_plain) {
         return Ok(());
     }
@@ -182,6 +184,10 @@ impl Program for Config {
 
     fn common(&self) -> &CommonArgs {
         &self.common
+    }
+
+    fn door(&self) -> Option<&DoorArgs> {
+        Some(&self.door)
     }
 
     fn listen(&self) -> Option<SocketAddr> {

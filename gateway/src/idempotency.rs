@@ -4,12 +4,14 @@
 //! through the entries page by page, again and again, and removes the expired ones. This way the end of a key
 //! costs an order no write of its own. The sweep is slow, and speeds up only while it finds expired entries.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use domain::keys::IDEM_PREFIX;
 use kv_client::{BatchOp, Kv, KvError, OpResult, op};
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
+use service::auth::DEFAULT_TENANT;
 use service::{Heartbeat, Shutdown};
 
 use crate::clock::Clock;
@@ -36,6 +38,71 @@ pub(crate) struct IdempotencyEntry {
     pub(crate) body_hash: String,
     /// When the key was first seen, Unix seconds; also the order's timestamp.
     pub(crate) at: f64,
+    /// It was written under `SECURE=1`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_secure: bool,
+}
+
+impl IdempotencyEntry {
+    /// Whether it is less than a day old at `now`, in Unix seconds.
+    pub(crate) fn is_valid(&self, now: f64) -> bool {
+        now - self.at < REMEMBER_FOR.as_secs_f64()
+    }
+}
+
+/// A tenant's idempotency key as it is stored. Keys are trimmed, so none of the tenant `default` begins with a space.
+pub(crate) fn of_tenant(tenant: &str, key: &str) -> String {
+    if tenant == DEFAULT_TENANT {
+        key.to_owned()
+    } else {
+        format!(" {tenant} {key}")
+    }
+}
+
+/// Whether valid entries from before `SECURE=1` may exist. Only then does a tenant's order need the extra read for one.
+#[derive(Debug)]
+pub(crate) struct OpenEntries {
+    /// Unix seconds.
+    started_at: f64,
+    are_absent: AtomicBool,
+}
+
+impl OpenEntries {
+    pub(crate) fn new(started_at: f64) -> Self {
+        Self {
+            started_at,
+            are_absent: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn may_exist(&self, now: f64) -> bool {
+        !self.are_absent.load(Ordering::Relaxed) && now - self.started_at < REMEMBER_FOR.as_secs_f64()
+    }
+
+    /// Goes through the entries until it finds such a one, or knows that there is none.
+    pub(crate) async fn look(&self, kv: &Kv, now: f64) {
+        let mut after = None;
+        loop {
+            if let Ok(page) = kv
+                .scan::<IdempotencyEntry>(IDEM_PREFIX, after.as_deref(), SWEEP_PAGE, false)
+                .await
+            {
+                if page
+                    .items
+                    .iter()
+                    .flatten()
+                    .any(|item| !item.value.is_secure && item.value.is_valid(now))
+                {
+                    return;
+                }
+                after = page.next;
+                if after.is_none() {
+                    return self.are_absent.store(true, Ordering::Relaxed);
+                }
+            }
+            tokio::time::sleep(SWEEP_ON).await;
+        }
+    }
 }
 
 fn check_results(results: Vec<OpResult>) -> Result<(), KvError> {
@@ -103,6 +170,7 @@ mod tests {
 
     fn entry(age_hours: f64) -> IdempotencyEntry {
         IdempotencyEntry {
+            is_secure: false,
             id: "id".to_owned(),
             body_hash: "hash".to_owned(),
             at: NOW_SEC - age_hours * HOUR_SEC,

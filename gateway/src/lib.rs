@@ -10,7 +10,7 @@
 //!
 //! Where to look:
 //! - `routes`: what is served; `slashes`: paths with surplus slashes
-//! - `submit`: how an order gets into the KV; `cancel`; `listing`: reads
+//! - `submit`: how an order gets into the KV; `cancel`; `listing`: reads; `visibility`: who sees which order
 //! - `index`, `hints`, `status`, `idempotency`: background loops
 //! - `feed`: `GET /events`; `playback`: `GET /playback`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
 //! - `page`: the dashboard's files; `openapi`: the description of the API
@@ -42,6 +42,7 @@ mod status;
 mod submit;
 mod tiles;
 mod traces;
+mod visibility;
 mod zones;
 
 pub use config::Config;

@@ -15,6 +15,7 @@ use kv_api::RawValue;
 use kv_client::{Kv, KvError, OpResult, op};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use service::auth::{DEFAULT_TENANT, TENANT_FIELD};
 use service::http::ApiError;
 
 use crate::coalesce::Coalesced;
@@ -35,8 +36,11 @@ const READ_INTERVAL: Duration = Duration::from_millis(50);
 const SHARED_LIMITS_MAX: usize = 16;
 /// Most drones listed.
 const DRONES_MAX: usize = 10_000;
-/// Most pages read for one list filtered by status. The answer's `next` says where to continue.
+/// Most pages read for one list filtered by status or tenant. The answer's `next` says where to continue.
 const FILTER_PAGES_MAX: usize = 10;
+/// An id without its last 32 random bits: it still marks the place in the list, but names no order.
+const CURSOR_CHARS: usize = 28;
+
 /// Records per page of a filtered list.
 const FILTER_PAGE: usize = 500;
 
@@ -97,11 +101,11 @@ impl Listing {
         Some(Arc::clone(shared))
     }
 
-    /// `GET /deliveries`.
+    /// `GET /deliveries`, of one tenant or of all.
     ///
     /// # Errors
     /// 422 for a query that cannot be used, 503.
-    pub(crate) async fn deliveries(&self, query: ListQuery) -> Result<Bytes, ApiError> {
+    pub(crate) async fn deliveries(&self, query: ListQuery, tenant: Option<&str>) -> Result<Bytes, ApiError> {
         let limit = match &query.limit {
             None => LIMIT_DEFAULT,
             Some(text) => text
@@ -119,12 +123,15 @@ impl Listing {
             let detail = format!("after: expected the `next` of a list, at most {AFTER_MAX} characters");
             return Err(ApiError::invalid(detail).with("field", "after"));
         }
-        if let Some(name) = &query.status {
-            let status = DeliveryStatus::from_name(name).ok_or_else(|| {
+        let named = |name: &str| {
+            DeliveryStatus::from_name(name).ok_or_else(|| {
                 let names = DeliveryStatus::ALL.map(DeliveryStatus::name).join(", ");
                 ApiError::invalid(format!("status: got {name:?}; expected one of {names}")).with("field", "status")
-            })?;
-            return read(|| filtered(&self.kv, status, query.after.as_deref(), limit)).await;
+            })
+        };
+        let status = query.status.as_deref().map(named).transpose()?;
+        if status.is_some() || tenant.is_some() {
+            return read(|| filtered(&self.kv, status, tenant, query.after.as_deref(), limit)).await;
         }
         if query.after.is_some() {
             return read(|| newest(&self.kv, query.after.as_deref(), limit)).await;
@@ -143,9 +150,7 @@ impl Listing {
     pub(crate) async fn delivery(&self, id: &str) -> Result<Box<RawValue>, ApiError> {
         let key = keys::delivery(id);
         let found = read(|| self.kv.get::<Box<RawValue>>(&key)).await?;
-        found
-            .map(|found| found.value)
-            .ok_or_else(|| ApiError::not_found("Delivery not found"))
+        found.map(|found| found.value).ok_or_else(no_delivery)
     }
 
     /// `GET /drones`.
@@ -164,9 +169,17 @@ impl Listing {
     pub(crate) async fn drone(&self, id: &str) -> Result<Value, ApiError> {
         let key = keys::drone(id);
         let found = read(|| self.kv.get::<Map<String, Value>>(&key)).await?;
-        let found = found.ok_or_else(|| ApiError::not_found("Drone not found"))?;
+        let found = found.ok_or_else(no_drone)?;
         Ok(Value::Object(with_zone(found.value, &self.zones.known())))
     }
+}
+
+pub(crate) fn no_delivery() -> ApiError {
+    ApiError::not_found("Delivery not found")
+}
+
+pub(crate) fn no_drone() -> ApiError {
+    ApiError::not_found("Drone not found")
 }
 
 async fn read<T, F, Fut>(attempt: F) -> Result<T, ApiError>
@@ -195,14 +208,21 @@ async fn newest(kv: &Kv, after: Option<&str>, limit: usize) -> Result<Bytes, KvE
 }
 
 /// Finds open deliveries through the `open:` entries, which are few, and all others by scanning the records.
-async fn filtered(kv: &Kv, status: DeliveryStatus, after: Option<&str>, limit: usize) -> Result<Bytes, KvError> {
-    let prefix = if status.is_open() { OPEN_PREFIX } else { DELIVERY_PREFIX };
+async fn filtered(
+    kv: &Kv,
+    status: Option<DeliveryStatus>,
+    tenant: Option<&str>,
+    after: Option<&str>,
+    limit: usize,
+) -> Result<Bytes, KvError> {
+    let is_open = status.is_some_and(DeliveryStatus::is_open);
+    let prefix = if is_open { OPEN_PREFIX } else { DELIVERY_PREFIX };
     let mut after = after.map(|id| format!("{prefix}{id}"));
     let mut items = Vec::new();
     for _ in 0..FILTER_PAGES_MAX {
         let page = kv.scan::<Value>(prefix, after.as_deref(), FILTER_PAGE, true).await?;
         after = page.next.clone();
-        let records = if status.is_open() {
+        let records = if is_open {
             let ids = page
                 .into_good()
                 .filter_map(|item| keys::open_id(&item.key).map(keys::delivery));
@@ -211,7 +231,10 @@ async fn filtered(kv: &Kv, status: DeliveryStatus, after: Option<&str>, limit: u
             page.into_good().map(|item| (item.key, item.value)).collect()
         };
         for (key, record) in records {
-            if record.get("status").and_then(Value::as_str) != Some(status.name()) {
+            let owner = record[TENANT_FIELD].as_str().unwrap_or(DEFAULT_TENANT);
+            if status.is_some_and(|status| record["status"] != status.name())
+                || tenant.is_some_and(|tenant| tenant != owner)
+            {
                 continue;
             }
             items.push(record);
@@ -225,6 +248,8 @@ async fn filtered(kv: &Kv, status: DeliveryStatus, after: Option<&str>, limit: u
         }
     }
     let next = after.as_deref().and_then(|key| key.strip_prefix(prefix));
+    // It may be the id of another tenant's order.
+    let next = next.map(|id| id.get(..CURSOR_CHARS).filter(|_| tenant.is_some()).unwrap_or(id));
     body(&items, Some(next))
 }
 

@@ -30,6 +30,9 @@ const POLICY: &str = "default-src 'self'; base-uri 'none'; form-action 'none'; f
 /// The element through which the page gets `TILE_URL` and `TILE_ATTRIBUTION`.
 const NO_TILES: &str = "<meta name=\"tiles\" content=\"\" data-by=\"\">";
 
+/// The element that tells the page to ask for a key.
+const LOGIN: &str = "<meta name=\"login\">";
+
 /// For paths with the current version: their content never changes.
 const FOR_EVER: &str = "public, max-age=31536000, immutable";
 /// For paths without it: browsers ask each time, and the entity tag makes that cheap.
@@ -47,7 +50,7 @@ const FILES: &[(&str, &str)] = files! {
     "experiments.js" "export.js" "filters.js" "format.js" "history.js" "i18n.js" "icon.svg" "index.html" "legend.js"
     "map-drones.js" "map-orders.js" "map-parking.js" "map.js" "notice.js" "order-actions.js" "order-form.js"
     "panel.js" "past.js" "playback.js" "plot.js" "print.css" "promises.js" "recording.js" "request.js" "rome.js"
-    "selection.js" "slo.js" "sprites.js" "store.js" "stream.js" "style.css" "swarm-gl.js" "swarm-pixels.js" "swarm.js"
+    "selection.js" "session.js" "slo.js" "sprites.js" "store.js" "stream.js" "style.css" "swarm-gl.js" "swarm-pixels.js" "swarm.js"
     "table.js" "tables.js" "tiles.js" "track.html" "track.js" "tracks.js" "trouble.js" "turns.js" "webhooks.js" "workflows.js"
 };
 
@@ -120,7 +123,7 @@ impl Pages {
     ///
     /// # Errors
     /// When the policy is not a valid header value, which the checks of [`Tiles`] prevent.
-    pub(crate) fn new(tiles: Option<Tiles>, attribution: &str) -> Result<Self, InvalidHeaderValue> {
+    pub(crate) fn new(tiles: Option<Tiles>, attribution: &str, needs_login: bool) -> Result<Self, InvalidHeaderValue> {
         let (meta, policy) = match tiles {
             None => (NO_TILES.to_owned(), HeaderValue::from_static(POLICY)),
             Some(Tiles { template, origin }) => (
@@ -132,6 +135,7 @@ impl Pages {
                 HeaderValue::try_from(format!("{POLICY}; img-src 'self' {origin}"))?,
             ),
         };
+        let meta = if needs_login { meta + LOGIN } else { meta };
         let page = |name: &str| Page {
             asset: Asset::new(
                 media_type(name),
@@ -271,11 +275,11 @@ mod tests {
     #[test]
     fn tiles_are_told_and_their_server_is_allowed() {
         let request = HeaderMap::new();
-        let plain = Pages::new(None, "nobody").unwrap().dashboard;
+        let plain = Pages::new(None, "nobody", false).unwrap().dashboard;
         assert_eq!(plain.answer(&request).headers()[CONTENT_SECURITY_POLICY], POLICY);
         assert!(String::from_utf8_lossy(&plain.asset.plain).contains(NO_TILES));
         let tiles = Tiles::parse("https://tiles.example/{z}/{x}/{y}.png?a=1&b=2").unwrap();
-        let home = Pages::new(tiles, "© \"A\" & <B>").unwrap().dashboard;
+        let home = Pages::new(tiles, "© \"A\" & <B>", false).unwrap().dashboard;
         let policy = home.answer(&request).headers()[CONTENT_SECURITY_POLICY].clone();
         let policy = policy.to_str().unwrap();
         assert_eq!(

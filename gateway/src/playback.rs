@@ -182,7 +182,7 @@ pub(crate) async fn record(
         };
         fleet_size = size;
         let counts = tokio::select! {
-            counts = stats.counts() => counts,
+            counts = stats.refresh() => counts,
             () = shutdown.stopped() => return,
         };
         // Without the KV this gateway's drones stand still. It leaves a gap, which another gateway may fill.

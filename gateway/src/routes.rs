@@ -3,11 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect, Response};
-use axum::routing::get;
 use bytes::Bytes;
 use domain::delivery::Delivery;
 use futures_util::StreamExt;
@@ -15,7 +13,8 @@ use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use kv_api::RawValue;
 use serde_json::{Value, json};
-use service::http::{ApiError, Json, Path, Query, body_text, detached, packed};
+use service::auth::{Principal, Right};
+use service::http::{ApiError, Json, Path, Query, Routes, body_text, detached, health, packed};
 use tokio::time::timeout;
 
 use crate::app::App;
@@ -24,7 +23,7 @@ use crate::listing::ListQuery;
 use crate::order_body::parse_order;
 use crate::playback::PlaybackQuery;
 use crate::submit::idempotency_key;
-use crate::{cancel, feed, openapi, page, submit};
+use crate::{cancel, feed, openapi, page, submit, visibility};
 
 /// Largest order, in bytes. A typical one has about 150.
 pub(crate) const ORDER_MAX_BYTES: usize = 64 * 1024;
@@ -39,40 +38,41 @@ const RECENT_SHOWN: usize = 20;
 type Shared = State<Arc<App>>;
 
 /// The gateway's own routes.
-pub(crate) fn routes(pages: page::Pages) -> Router<Arc<App>> {
-    let serve = |page: page::Page| get(move |headers: HeaderMap| async move { page.answer(&headers) });
-    Router::new()
-        .route("/", get(|| async { Redirect::temporary("/dashboard") }))
-        .route("/dashboard", serve(pages.dashboard))
-        .route("/track/{id}", serve(pages.tracking))
-        .route("/dashboard/", get(|| async { Redirect::permanent("/dashboard") }))
-        .route(
-            "/dashboard/{file}",
-            get(|Path(file): Path<String>, headers: HeaderMap| async move { page::file(&file, &headers) }),
-        )
-        .route(
-            "/dashboard/{version}/{file}",
-            get(
-                |Path((version, file)): Path<(String, String)>, headers: HeaderMap| async move {
-                    page::versioned(&version, &file, &headers)
-                },
-            ),
-        )
-        .route("/health", get(|| async { Json(json!({"status": "ok"})) }))
-        .route("/zones", get(zones))
-        .route("/deliveries", get(list_deliveries).post(create_delivery))
-        .route("/deliveries/{id}", get(get_delivery).delete(cancel_delivery))
-        .route("/deliveries/{id}/route", get(delivery_route))
-        .route("/drones", get(list_drones))
-        .route("/drones/{id}", get(get_drone))
-        .route("/stats", get(show_stats))
-        .route("/events", get(events))
-        .route("/playback", get(playback))
-        .route("/openapi.json", get(openapi::openapi))
-        .route("/docs", get(openapi::docs))
+pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
+    let serve = |page: page::Page| move |headers: HeaderMap| async move { page.answer(&headers) };
+    let file = async |Path(file): Path<String>, headers: HeaderMap| page::file(&file, &headers);
+    let versioned = async |Path((version, file)): Path<(String, String)>, headers: HeaderMap| {
+        page::versioned(&version, &file, &headers)
+    };
+    Routes::new()
+        .get("/", Right::Public, async || Redirect::temporary("/dashboard"))
+        .get("/dashboard", Right::Public, serve(pages.dashboard))
+        .get("/track/{id}", Right::Public, serve(pages.tracking))
+        .get("/dashboard/", Right::Public, async || Redirect::permanent("/dashboard"))
+        .get("/dashboard/{file}", Right::Public, file)
+        .get("/dashboard/{version}/{file}", Right::Public, versioned)
+        .get("/health", Right::Public, health)
+        .get("/zones", Right::ReadOne, zones)
+        .get("/deliveries", Right::ReadOwn, list_deliveries)
+        .post("/deliveries", Right::Order, create_delivery)
+        .get("/deliveries/{id}", Right::ReadOne, get_delivery)
+        .delete("/deliveries/{id}", Right::ChangeOwn, cancel_delivery)
+        .get("/deliveries/{id}/route", Right::ReadOne, delivery_route)
+        .get("/drones", Right::View, list_drones)
+        .get("/drones/{id}", Right::ReadOne, get_drone)
+        .get("/stats", Right::View, show_stats)
+        .get("/events", Right::ReadOwn, events)
+        .get("/playback", Right::View, playback)
+        .get("/openapi.json", Right::Public, openapi::openapi)
+        .get("/docs", Right::Public, openapi::docs)
 }
 
-async fn create_delivery(State(app): Shared, headers: HeaderMap, body: Body) -> Result<Response, ApiError> {
+async fn create_delivery(
+    State(app): Shared,
+    principal: Principal,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
     let checked = async {
         let key = idempotency_key(&headers)?;
         let body = read_body(body).await?;
@@ -82,7 +82,7 @@ async fn create_delivery(State(app): Shared, headers: HeaderMap, body: Body) -> 
     let (key, order) = checked.await.inspect_err(|_| {
         app.counters.refused.inc();
     })?;
-    let accepted = detached(async move { submit::submit(&app, &order, key).await }).await?;
+    let accepted = detached(async move { submit::submit(&app, &principal, &order, key).await }).await?;
     let status = if accepted.first {
         StatusCode::CREATED
     } else {
@@ -121,17 +121,32 @@ async fn read_body(body: Body) -> Result<Vec<u8>, ApiError> {
     })
 }
 
-async fn list_deliveries(State(app): Shared, Query(query): Query<ListQuery>) -> Result<Response, ApiError> {
-    app.listing.deliveries(query).await.map(ready_json)
+async fn list_deliveries(
+    State(app): Shared,
+    principal: Principal,
+    Query(query): Query<ListQuery>,
+) -> Result<Response, ApiError> {
+    app.listing
+        .deliveries(query, visibility::only_tenant(&principal))
+        .await
+        .map(ready_json)
 }
 
-async fn get_delivery(State(app): Shared, Path(id): Path<String>) -> Result<Json<Box<RawValue>>, ApiError> {
-    app.listing.delivery(&id).await.map(Json)
+async fn get_delivery(
+    State(app): Shared,
+    principal: Principal,
+    Path(id): Path<String>,
+) -> Result<Json<Box<RawValue>>, ApiError> {
+    visibility::delivery(&app.listing, &principal, &id).await.map(Json)
 }
 
 /// The parcel's way round the no-fly zones as they are now.
-async fn delivery_route(State(app): Shared, Path(id): Path<String>) -> Result<Json<Value>, ApiError> {
-    let record = app.listing.delivery(&id).await?;
+async fn delivery_route(
+    State(app): Shared,
+    principal: Principal,
+    Path(id): Path<String>,
+) -> Result<Json<Value>, ApiError> {
+    let record = visibility::delivery(&app.listing, &principal, &id).await?;
     let Delivery {
         origin, destination, ..
     } = serde_json::from_str(record.get())
@@ -141,7 +156,12 @@ async fn delivery_route(State(app): Shared, Path(id): Path<String>) -> Result<Js
     Ok(Json(json!({"km": way.km(), "points": points})))
 }
 
-async fn cancel_delivery(State(app): Shared, Path(id): Path<String>) -> Result<Response, ApiError> {
+async fn cancel_delivery(
+    State(app): Shared,
+    principal: Principal,
+    Path(id): Path<String>,
+) -> Result<Response, ApiError> {
+    visibility::check_cancellation(&app.listing, &principal, &id).await?;
     detached(async move { cancel::cancel(&app, &id).await })
         .await
         .map(|record| Json(record).into_response())
@@ -151,8 +171,8 @@ async fn list_drones(State(app): Shared) -> Result<Response, ApiError> {
     app.listing.drones().await.map(|drones| ready_json(drones.body.clone()))
 }
 
-async fn get_drone(State(app): Shared, Path(id): Path<String>) -> Result<Json<Value>, ApiError> {
-    app.listing.drone(&id).await.map(Json)
+async fn get_drone(State(app): Shared, principal: Principal, Path(id): Path<String>) -> Result<Json<Value>, ApiError> {
+    visibility::drone(&app.listing, &principal, &id).await.map(Json)
 }
 
 async fn zones(State(app): Shared) -> Result<Response, ApiError> {
@@ -175,10 +195,12 @@ async fn show_stats(State(app): Shared) -> Result<Json<Value>, ApiError> {
 
 async fn events(
     State(app): Shared,
+    principal: Principal,
     headers: HeaderMap,
     Query(query): Query<EventsQuery>,
 ) -> Result<Response, ApiError> {
-    feed::events(Arc::clone(&app.feed), Arc::clone(&app.clock), &headers, &query)
+    let tenant = visibility::only_tenant(&principal).map(str::to_owned);
+    feed::events(Arc::clone(&app.feed), Arc::clone(&app.clock), &headers, &query, tenant)
 }
 
 async fn playback(State(app): Shared, Query(query): Query<PlaybackQuery>) -> Result<Response, ApiError> {

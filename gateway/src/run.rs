@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::{Access, KeySource};
 use anyhow::Context;
 use bus::{Bus, Topic};
-use kv_client::{Kv, Options};
-use service::http::{Limits, RequestMetrics, Traced, serve_router, with_measured_routes};
+use kv_client::Options;
+use service::http::{Server, Traced, serve_router};
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
@@ -18,7 +19,7 @@ use crate::cluster::{self, ClusterView};
 use crate::config::Config;
 use crate::feed::{self, Feed, FrameTimes};
 use crate::hints::{self, HintSender};
-use crate::idempotency;
+use crate::idempotency::{self, OpenEntries};
 use crate::index::{self, IndexQueue};
 use crate::listing::Listing;
 use crate::page::Pages;
@@ -48,7 +49,9 @@ const NEVER: Duration = Duration::MAX;
 /// When a setting cannot be used. An unreachable KV or broker is not an error.
 pub fn run_with_rabbit(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     let (url, login) = (config.rabbit_url.clone(), config.rabbit_login.clone());
-    bus::serve_with_rabbit(&url, &login, |bus| run(config, listener, bus, shutdown))
+    bus::serve_with_rabbit(&url, &login, config.door.security.clone(), |bus| {
+        run(config, listener, bus, shutdown)
+    })
 }
 
 /// Serves until `shutdown`. Then it answers the requests under way, writes the ids that wait for the index,
@@ -66,8 +69,13 @@ pub fn run(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: S
 /// When a setting cannot be used.
 pub fn run_switches(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     Box::pin(async move {
-        let router = cluster::only_switches(ClusterView::new(&config)?, system_clock());
-        serve_router(listener, router, Limits::from(config.door), shutdown).await;
+        let access = Access::new(Config::NAME, &config.door, KeySource::Required(&config.kv_url))?;
+        let tasks = Tasks::new(shutdown.child());
+        access.start(&tasks);
+        let routes = cluster::only_switches(ClusterView::new(&config, access.credentials()), system_clock());
+        let server = Server::new(tasks.clone(), Metrics::new(Config::NAME), 0, access.guard());
+        serve_router(listener, server.router(routes), access.limits(), shutdown).await;
+        tasks.stop().await;
         Ok(())
     })
 }
@@ -80,15 +88,20 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         request_timeout: KV_TIMEOUT,
         ..Options::default()
     };
-    let kv = Kv::new(&config.kv_url, options).context("KV_URL (--kv-url)")?;
+    let access = Access::new(Config::NAME, &config.door, KeySource::Required(&config.kv_url))?;
+    let kv = access.kv(&config.kv_url, options).context("KV_URL (--kv-url)")?;
     let metrics = Metrics::new("gateway");
     let tasks = Tasks::new(shutdown.clone());
     let tracer = config.traces.start(Config::NAME, &metrics, &tasks)?;
     // Signalled once no order can arrive any more.
     let drained = Shutdown::new();
     let clock = system_clock();
-    let cluster_view = ClusterView::new(&config)?;
-    let pages = Pages::new(config.tiles()?, config.tile_attribution.as_deref().unwrap_or_default())?;
+    let cluster_view = ClusterView::new(&config, access.credentials());
+    let pages = Pages::new(
+        config.tiles()?,
+        config.tile_attribution.as_deref().unwrap_or_default(),
+        access.is_closed(),
+    )?;
     let cluster_clock = Arc::clone(&clock);
     let (hint_sender, hint_queue) = HintSender::new(&metrics);
     let zones = Arc::new(Zones::new(kv.clone(), config.zones()?));
@@ -110,7 +123,19 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         clock: Arc::clone(&clock),
         kv: kv.clone(),
         quorum: Quorum::new(),
+        open_entries: OpenEntries::new(clock()),
     });
+    access.start(&tasks);
+    if access.is_closed() {
+        let app = Arc::clone(&app);
+        tasks.spawn("open idempotency keys", NEVER, async move |beat, shutdown| {
+            beat.ok();
+            shutdown
+                .token()
+                .run_until_cancelled(app.open_entries.look(&app.kv, app.now()))
+                .await;
+        });
+    }
 
     tasks.spawn("kv", KV_MAX_SILENCE, |beat, shutdown| {
         let app = Arc::clone(&app);
@@ -199,12 +224,13 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         )
     });
 
-    let router = routes(pages)
+    let routes = routes(pages)
         .with_state(app)
-        .merge(cluster::routes(cluster_view, cluster_clock));
-    let requests = RequestMetrics::register(&metrics).traced(Traced::Beginning(tracer));
-    let router = with_measured_routes(router, tasks.clone(), metrics, requests, ORDER_MAX_BYTES);
-    serve_router(listener, slashes::forgiven(router), Limits::from(config.door), shutdown).await;
+        .merge(cluster::routes(cluster_view, cluster_clock))
+        .merge(access.routes());
+    let server = Server::new(tasks.clone(), metrics, ORDER_MAX_BYTES, access.guard());
+    let router = server.traced(Traced::Beginning(tracer)).router(routes);
+    serve_router(listener, slashes::forgiven(router), access.limits(), shutdown).await;
     drained.stop();
     tasks.stop().await;
     Ok(())

@@ -17,7 +17,7 @@
 //! An order with a key is therefore retried for up to ten seconds while the KV is alive but slow, for example
 //! because a disk stalls; see [`crate::retry`].
 //!
-//! An entry is valid for a day ([`REMEMBER_FOR`]). An older one is replaced by comparing versions, as if it
+//! An entry is valid for a day ([`idempotency::REMEMBER_FOR`]). An older one is replaced by comparing versions, as if it
 //! were absent. [`crate::idempotency`] removes those that no request uses again.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,13 +29,14 @@ use domain::order::NewOrder;
 use futures_util::future::BoxFuture;
 use http::HeaderMap;
 use kv_client::{BatchOp, KvError, OpResult, Put, Swap, Version, Versioned, op};
+use service::auth::{DEFAULT_TENANT, Principal, TENANT_FIELD};
 use service::http::ApiError;
 use uuid::Uuid;
 
 use crate::app::App;
 use crate::error::api_error;
 use crate::hash::stable_hash;
-use crate::idempotency::{IdempotencyEntry, REMEMBER_FOR};
+use crate::idempotency::{self, IdempotencyEntry};
 use crate::order_body::canonical;
 use crate::retry::{Budget, RetryError};
 use crate::traces::on_behalf;
@@ -113,8 +114,13 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Api
 /// 503 when the KV is not available, with `outcome` and `id` when the order may have been stored. 422 when
 /// the key belongs to another order, or when an end of the order lies in a no-fly zone or has latitude and
 /// longitude exchanged.
-pub(crate) async fn submit(app: &App, order: &NewOrder, key: Option<String>) -> Result<Accepted, ApiError> {
-    let result = submit_where_allowed(app, order, key).await;
+pub(crate) async fn submit(
+    app: &App,
+    sender: &Principal,
+    order: &NewOrder,
+    key: Option<String>,
+) -> Result<Accepted, ApiError> {
+    let result = submit_where_allowed(app, sender, order, key).await;
     match &result {
         Ok(accepted) if accepted.first => app.counters.created.inc(),
         Ok(_) => app.counters.repeated.inc(),
@@ -125,7 +131,12 @@ pub(crate) async fn submit(app: &App, order: &NewOrder, key: Option<String>) -> 
     result
 }
 
-async fn submit_where_allowed(app: &App, order: &NewOrder, key: Option<String>) -> Result<Accepted, ApiError> {
+async fn submit_where_allowed(
+    app: &App,
+    sender: &Principal,
+    order: &NewOrder,
+    key: Option<String>,
+) -> Result<Accepted, ApiError> {
     let is_alive = || -> BoxFuture<'_, bool> { Box::pin(app.quorum.is_alive(&app.kv)) };
     // Without a key the client cannot safely send the order again. So it gets an answer with the order's id
     // soon, before it gives up waiting.
@@ -133,43 +144,65 @@ async fn submit_where_allowed(app: &App, order: &NewOrder, key: Option<String>) 
         Some(_) => Budget::patient(&is_alive),
         None => Budget::start(),
     };
+    if sender.tenant != DEFAULT_TENANT
+        && app.open_entries.may_exist(app.now())
+        && let Some(old) = valid_entry(app, budget, key.as_deref()).await?
+        && !old.is_secure
+        && old.body_hash == stable_hash(canonical(order).as_bytes())
+        && let Some(record) = find(app, budget, &old.id).await?
+    {
+        // The order was placed before `SECURE=1`, when there were no tenants. It must not fly twice.
+        return Ok(Accepted { record, first: false });
+    }
+    let key = key.map(|key| idempotency::of_tenant(&sender.tenant, &key));
     let zones = app.zones.known();
     let is_allowed = order
         .check_exchanged(&zones.bounds)
         .and_then(|()| order.check_no_fly(&zones.no_fly));
     if let Err(error) = is_allowed
         // A repeat of an order that was accepted before the zone existed gets the same answer as ever.
-        && !is_repeat(app, budget, key.as_deref()).await?
+        && valid_entry(app, budget, key.as_deref()).await?.is_none()
     {
         return Err(ApiError::invalid(error.to_string()).with("field", error.field));
     }
     let id = Uuid::now_v7().to_string();
     match key {
         None => {
-            let record = on_behalf(Delivery::new(id, order, &app.zones.known(), app.now()));
+            let record = new_record(app, sender, id, order, app.now());
             store(app, budget, &record, false, false).await.map(|stored| Accepted {
                 record: stored.into_record(record),
                 first: true,
             })
         }
-        Some(key) => submit_once(app, budget, order, key, id).await,
+        Some(key) => submit_once(app, sender, budget, order, key, id).await,
     }
 }
 
-/// Whether the key belongs to an order already.
-async fn is_repeat(app: &App, budget: Budget<'_>, key: Option<&str>) -> Result<bool, ApiError> {
+fn new_record(app: &App, sender: &Principal, id: String, order: &NewOrder, at: f64) -> Delivery {
+    let mut record = on_behalf(Delivery::new(id, order, &app.zones.known(), at));
+    if sender.tenant != DEFAULT_TENANT {
+        record
+            .extra
+            .insert(TENANT_FIELD.to_owned(), sender.tenant.as_str().into());
+    }
+    record
+}
+
+/// The key's entry, if it belongs to an order already.
+async fn valid_entry(app: &App, budget: Budget<'_>, key: Option<&str>) -> Result<Option<IdempotencyEntry>, ApiError> {
     let Some(key) = key.map(keys::idem) else {
-        return Ok(false);
+        return Ok(None);
     };
     let found = budget
         .run(|| app.kv.get::<IdempotencyEntry>(&key))
         .await
         .map_err(|failure| api_error(&failure.error))?;
-    Ok(found.is_some_and(|entry| app.now() - entry.value.at < REMEMBER_FOR.as_secs_f64()))
+    Ok(found.map(|found| found.value).filter(|entry| entry.is_valid(app.now())))
 }
 
 async fn submit_once(
     app: &App,
+    sender: &Principal,
     budget: Budget<'_>,
     order: &NewOrder,
     key: String,
@@ -179,9 +212,9 @@ async fn submit_once(
         id,
         body_hash: stable_hash(canonical(order).as_bytes()),
         at: app.now(),
+        is_secure: !sender.is_open(),
     };
-    let record_of =
-        |entry: &IdempotencyEntry| on_behalf(Delivery::new(entry.id.clone(), order, &app.zones.known(), entry.at));
+    let record_of = |entry: &IdempotencyEntry| new_record(app, sender, entry.id.clone(), order, entry.at);
     let record = record_of(&mine);
     let maybe_mine = match claim(app, budget, &key, &mine, &record).await? {
         KeyOwner::ThisAttempt(Ok((Swap::Done(_), _))) => {
@@ -229,7 +262,7 @@ async fn claim(
         match found {
             // An earlier attempt of this request took effect although its outcome was unknown.
             Some(found) if found.value.id == mine.id => return Ok(KeyOwner::EarlierAttempt),
-            Some(found) if mine.at - found.value.at >= REMEMBER_FOR.as_secs_f64() => expected = Some(found.version),
+            Some(found) if !found.value.is_valid(mine.at) => expected = Some(found.version),
             Some(found) if found.value.body_hash == mine.body_hash => return Ok(KeyOwner::OtherRequest(found.value)),
             Some(_) => {
                 return Err(ApiError::invalid(

@@ -49,7 +49,7 @@ pub struct Config {
     #[command(flatten)]
     pub traces: TraceArgs,
 
-    /// What browsers may do on behalf of other pages.
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 
@@ -122,7 +122,12 @@ impl Config {
     /// # Errors
     /// `BACKENDS` or `RF` cannot be used.
     pub fn ring(&self) -> Result<Ring, RingError> {
-        Ring::new(Backend::parse_list(&self.backends)?, self.rf)
+        // With a certificate both schemes mean TLS. A node's URL may be its name in the ring, which must not change.
+        let backends = match self.door.security.tls.tls_cert {
+            Some(_) => self.backends.replace("https://", "http://"),
+            None => self.backends.clone(),
+        };
+        Ring::new(Backend::parse_list(&backends)?, self.rf)
     }
 
     /// Pause between two hint flushes.
@@ -157,6 +162,10 @@ impl Program for Config {
 
     fn common(&self) -> &CommonArgs {
         &self.common
+    }
+
+    fn door(&self) -> Option<&DoorArgs> {
+        Some(&self.door)
     }
 
     fn listen(&self) -> Option<SocketAddr> {

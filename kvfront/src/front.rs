@@ -209,7 +209,7 @@ impl Front {
 
     /// The slots that so many operations at once take.
     fn slots_for(&self, operations: usize) -> usize {
-        operations.clamp(1, (self.slots_max / 2).max(1))
+        operations.min((self.slots_max / 2).max(1))
     }
 
     /// Runs one command to its end. Changes of one key take [`Turns`].

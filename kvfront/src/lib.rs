@@ -31,6 +31,7 @@ mod watch;
 
 use std::sync::Arc;
 
+use access::{Access, KeySource};
 use register::proposer::Limits;
 use service::clock::system_clock;
 use service::http::serve;
@@ -59,11 +60,18 @@ pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running
 async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -> anyhow::Result<()> {
     config.validate()?;
     let ring = config.ring()?;
+    let access = Access::new(Config::NAME, &config.door, KeySource::Itself(listener.local_addr()?))?;
     let metrics = Metrics::new(Config::NAME);
     let front_metrics = Arc::new(FrontMetrics::new(&metrics));
     let limits = Limits::default();
     let clocks = Arc::new(Clocks::new(config.max_clock_skew_ms, limits, system_clock()));
-    let transport = Transport::start(ring.backends(), ring.epoch(), clocks, &front_metrics);
+    let transport = Transport::start_with(
+        ring.backends(),
+        ring.epoch(),
+        clocks,
+        &front_metrics,
+        access.credentials(),
+    );
     let front = Arc::new(Front::new(
         ring,
         Arc::clone(&transport),
@@ -90,14 +98,10 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
         tasks.clone(),
         metrics,
         tracer,
+        &access,
     );
-    serve(
-        listener,
-        move |_| routes.clone(),
-        service::http::Limits::from(config.door),
-        shutdown,
-    )
-    .await;
+    access.start(&tasks);
+    serve(listener, move |_| routes.clone(), access.limits(), shutdown).await;
     tasks.stop().await;
     transport.stop().await;
     Ok(())

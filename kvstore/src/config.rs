@@ -59,7 +59,11 @@ pub struct Config {
     )]
     pub adopt_ring: bool,
 
-    /// What browsers may do on behalf of other pages.
+    /// With SECURE=1: kvfront's address, for the keys that are stored there. Without it only derived keys read this server's metrics
+    #[arg(long, env = "KV_URL", value_name = "URL")]
+    pub kv_url: Option<String>,
+
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 
@@ -73,6 +77,10 @@ impl Program for Config {
 
     fn common(&self) -> &CommonArgs {
         &self.common
+    }
+
+    fn door(&self) -> Option<&DoorArgs> {
+        Some(&self.door)
     }
 
     fn listen(&self) -> Option<SocketAddr> {

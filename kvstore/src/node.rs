@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use access::{Access, KeySource};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use register::HlcTime;
 use register::ballot::SkewError;
 use service::clock::WallClock;
-use service::door::DoorArgs;
 use service::metrics::Metrics;
 
 use crate::clock_watch::ClockWatch;
@@ -24,7 +24,7 @@ pub struct Node {
     skew_refusals: Counter,
     ring_refusals: Counter,
     max_value_bytes: usize,
-    pub(crate) door: DoorArgs,
+    pub(crate) access: Access,
 }
 
 impl Node {
@@ -33,6 +33,7 @@ impl Node {
     /// # Errors
     /// [`OpenError`], which names the file and what to do.
     pub fn open(config: &Config, wall: WallClock) -> Result<Self, OpenError> {
+        let access = Access::new("kvstore", &config.door, KeySource::Optional(config.kv_url.as_deref()))?;
         let metrics = Metrics::new("kvstore");
         let options = StoreOptions {
             cache: CacheLimits {
@@ -70,7 +71,7 @@ impl Node {
             skew_refusals,
             ring_refusals,
             max_value_bytes: config.max_value_bytes,
-            door: config.door.clone(),
+            access,
         })
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use service::clock::{WallClock, system_clock};
-use service::http::{Limits, serve};
+use service::http::serve;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
@@ -32,13 +32,14 @@ impl Node {
         let tasks = Tasks::new(shutdown.child());
         self.watch_storage(&tasks);
         self.watch_clock(&tasks);
+        self.access.start(&tasks);
         let (store, stopping) = (self.store.clone(), shutdown.clone());
         tokio::spawn(async move {
             stopping.stopped().await;
             store.end_waits();
         });
         let routes = http::all_routes(Arc::new(self.clone()), tasks.clone(), self.metrics.clone());
-        serve(listener, move |_| routes.clone(), Limits::from(self.door), shutdown).await;
+        serve(listener, move |_| routes.clone(), self.access.limits(), shutdown).await;
         tasks.stop().await;
         self.store.close().await;
     }

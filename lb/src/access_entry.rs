@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
 
+use service::secrets::Hidden;
 use trace::Span;
 
 /// What is known about a request. A connection reuses its entry, and the memory in it, for all its requests.
@@ -28,6 +29,25 @@ pub(crate) struct Entry {
     pub(crate) span: Option<Span>,
     /// CORS headers, which let a page of another origin read the answer. They are not logged.
     pub(crate) cors: Vec<u8>,
+    /// Only with `SECURE=1`. It is not logged either.
+    pub(crate) credential: Credential,
+}
+
+/// What a request has sent to prove who it is.
+#[derive(Debug)]
+pub(crate) enum Credential {
+    None,
+    Key(Hidden),
+    Cookie(Hidden),
+}
+
+impl Credential {
+    pub(crate) fn text(&self) -> Option<&str> {
+        match self {
+            Self::None => None,
+            Self::Key(text) | Self::Cookie(text) => Some(&text.0),
+        }
+    }
 }
 
 impl Entry {
@@ -47,6 +67,7 @@ impl Entry {
             upstream: None,
             span: None,
             cors: Vec::new(),
+            credential: Credential::None,
         }
     }
 
@@ -68,6 +89,7 @@ impl Entry {
         self.stream = false;
         self.upstream = None;
         self.span = None;
+        self.credential = Credential::None;
     }
 }
 

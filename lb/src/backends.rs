@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 
 use crate::config::Config;
 use crate::health::{Health, State};
+use crate::hosts::Hosts;
 use crate::limits::{BACKENDS_MAX, seconds};
 use crate::metrics::{BackendCounters, LbMetrics};
 use crate::policy::{Load, Policy, RequestGuard, SharedRng};
@@ -135,6 +136,7 @@ pub(crate) struct Backends {
     metrics: Arc<LbMetrics>,
     /// Serializes calls of `replace`.
     replacing: Mutex<()>,
+    pub(crate) hosts: Hosts,
 }
 
 impl Backends {
@@ -150,6 +152,7 @@ impl Backends {
             born: now,
             metrics,
             replacing: Mutex::new(()),
+            hosts: Hosts::default(),
         }
     }
 

@@ -12,12 +12,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use service::tls::Tls;
 use service::{Heartbeat, Shutdown};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use crate::backends::Backends;
 use crate::config::Config;
+use crate::hosts::Hosts;
 use crate::limits::{STATUS_LINE_MAX_BYTES, seconds};
 
 /// When and how gateways are asked.
@@ -115,10 +116,11 @@ pub(crate) async fn keep_checked<F, Fut>(
 ///
 /// # Errors
 /// If the gateway refuses the connection, does not speak HTTP/1, or answers with a status of 500 or above.
-pub(crate) async fn ask(addr: SocketAddr, path: &str) -> io::Result<()> {
-    let mut stream = TcpStream::connect(addr).await?;
+pub(crate) async fn ask(hosts: &Hosts, tls: &Tls, addr: SocketAddr, path: &str) -> io::Result<()> {
+    let mut stream = hosts.connect(addr, tls).await?;
     let request = format!("GET {path} HTTP/1.1\r\nhost: {addr}\r\nuser-agent: lb-health\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
+    stream.flush().await?;
     let mut line = Vec::new();
     let mut head = stream.take(STATUS_LINE_MAX_BYTES);
     while !line.contains(&b'\n') {

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ipnet::IpNet;
+use service::net::client_network;
 
 /// Networks of trusted proxies.
 #[derive(Debug, Clone, Default)]
@@ -69,15 +70,6 @@ fn address(text: &[u8]) -> Option<IpAddr> {
     }
     let bare = text.strip_prefix('[')?.strip_suffix(']')?;
     bare.parse::<Ipv6Addr>().ok().map(IpAddr::V6)
-}
-
-/// The network that counts as one client: a single IPv4 address, or an IPv6 /64, because an IPv6 customer can choose
-/// any address in it.
-pub(crate) fn client_network(client: IpAddr) -> IpAddr {
-    match client.to_canonical() {
-        IpAddr::V4(ip) => IpAddr::V4(ip),
-        IpAddr::V6(ip) => IpAddr::V6(Ipv6Addr::from_bits(ip.to_bits() & (u128::MAX << 64))),
-    }
 }
 
 /// Counts the connections of each client. Only clients with open connections are stored, so the limit on all

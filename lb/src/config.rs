@@ -9,6 +9,7 @@ mod timeouts;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
 use http::Uri;
@@ -16,7 +17,8 @@ use ipnet::IpNet;
 use service::bucket::Limit;
 use service::door::DoorArgs;
 use service::program::Program;
-use service::settings::{CommonArgs, SettingError, non_negative, positive};
+use service::settings::{CommonArgs, SettingError, is_set, non_negative, positive};
+use service::tls::{Entrance, PemFile, Tls};
 use service::traces::TraceArgs;
 
 use crate::limits::HEAD_AND_URI_MAX_BYTES;
@@ -88,7 +90,7 @@ pub struct Config {
     #[arg(long, env = "RL_GLOBAL_BURST", default_value = "0", value_parser = non_negative, value_name = "N")]
     pub rl_global_burst: f64,
 
-    /// Requests a second let through per client address; 0 = no limit
+    /// Requests a second let through per client address, and with SECURE=1 per key; 0 = no limit
     #[arg(long, env = "RL_CLIENT_RATE", default_value = "0", value_parser = non_negative, value_name = "PER_SEC")]
     pub rl_client_rate: f64,
 
@@ -104,7 +106,19 @@ pub struct Config {
     #[command(flatten)]
     pub traces: TraceArgs,
 
-    /// What browsers may do on behalf of other pages.
+    /// The public certificate, followed by intermediate ones (PEM). The port then serves HTTPS too. It is read again when it changes
+    #[arg(long, env = "LB_CERT", requires = "lb_key", value_name = "FILE")]
+    pub lb_cert: Option<PathBuf>,
+
+    /// The private key of LB_CERT (PEM)
+    #[arg(long, env = "LB_KEY", requires = "lb_cert", value_name = "FILE")]
+    pub lb_key: Option<PathBuf>,
+
+    /// With SECURE=1: kvfront's address, for the keys that are stored there. Without it only derived keys read this server's metrics
+    #[arg(long, env = "KV_URL", value_name = "URL")]
+    pub kv_url: Option<String>,
+
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 
@@ -133,6 +147,10 @@ impl Program for Config {
         &self.common
     }
 
+    fn door(&self) -> Option<&DoorArgs> {
+        Some(&self.door)
+    }
+
     fn listen(&self) -> Option<SocketAddr> {
         Some(self.listen)
     }
@@ -148,6 +166,7 @@ impl Program for Config {
             }
         }
         self.traces.validate()?;
+        self.entrance(Tls::default())?;
         self.validate_limits()
     }
 }
@@ -181,6 +200,13 @@ impl Config {
             ));
         }
         Ok(())
+    }
+
+    /// Reads the certificates of the port.
+    pub(crate) fn entrance(&self, internal: Tls) -> Result<Entrance, SettingError> {
+        let files = self.lb_cert.as_deref().zip(self.lb_key.as_deref());
+        let files = files.map(|(cert, key)| (PemFile::new("LB_CERT", cert), PemFile::new("LB_KEY", key)));
+        Ok(Entrance::new(files, internal)?)
     }
 
     pub(crate) fn global_limit(&self) -> Option<Limit> {
@@ -218,12 +244,20 @@ impl Target {
     pub fn parse(text: &str) -> Result<Self, String> {
         const EXPECTED: &str = "http://host:port without path, query or user is expected";
         let uri: Uri = text.trim().parse().map_err(|error| format!("{EXPECTED} ({error})"))?;
-        let plain = uri.scheme_str() == Some("http") && uri.path() == "/" && uri.query().is_none();
+        // With a certificate both schemes mean TLS. Without one, `https` must not quietly become plain text.
+        let is_https = uri.scheme_str() == Some("https");
+        if is_https && !is_set("TLS_CERT") {
+            return Err(format!(
+                "{EXPECTED}; with a certificate (TLS_CERT), http:// means TLS too"
+            ));
+        }
+        let plain = (is_https || uri.scheme_str() == Some("http")) && uri.path() == "/" && uri.query().is_none();
         let authority = uri
             .authority()
             .filter(|authority| plain && !authority.as_str().contains('@'))
             .ok_or(EXPECTED)?;
         let port = match authority.as_str().strip_prefix(authority.host()) {
+            Some("") if is_https => 443,
             Some("") => 80,
             Some(port) => port.trim_start_matches(':').parse().map_err(|_| EXPECTED)?,
             None => return Err(EXPECTED.to_owned()),

@@ -2,13 +2,14 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::task::Poll;
+use std::time::{Duration, Instant};
 
 use http::StatusCode;
+use service::auth::Right;
 use service::metrics;
-use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::access_entry::Entry;
@@ -20,9 +21,11 @@ use crate::exchange::Outcome;
 use crate::head::Framing;
 use crate::head::request::{self, Method, Origin, Request};
 use crate::limits::{LINGER, LINGER_MAX};
+use crate::permit::Permit;
 use crate::shared::{Shared, Worker};
+use crate::socket::Socket;
 use crate::traces;
-use crate::transfer::{fill, write_all};
+use crate::transfer::{fill, shut_down, write_all};
 use crate::upload::{RemainingBody, Source};
 use crate::watch::{Direction, Watch};
 
@@ -43,7 +46,7 @@ pub(crate) struct Connection {
     peer: IpAddr,
     /// How far the connection's forwarding headers are trusted.
     trust: Trust,
-    pub(crate) stream: TcpStream,
+    pub(crate) stream: Socket,
     /// Bytes that were read and not yet used.
     pub(crate) input: Buffer,
     /// The request head for the gateway.
@@ -71,25 +74,6 @@ impl Drop for InFlight<'_> {
     }
 }
 
-/// A permit to forward a request. Their number is limited.
-struct ForwardingPermit<'a>(&'a Shared);
-
-impl<'a> ForwardingPermit<'a> {
-    fn take(shared: &'a Shared) -> Result<Self, ProxyError> {
-        let slot = Self(shared);
-        if shared.forwarding.fetch_add(1, Ordering::Relaxed) >= shared.limits.requests {
-            return Err(ProxyError::Busy(shared.limits.requests));
-        }
-        Ok(slot)
-    }
-}
-
-impl Drop for ForwardingPermit<'_> {
-    fn drop(&mut self) {
-        self.0.forwarding.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 /// Serves a client until either side closes the connection. With `too_many`, it refuses the client at once.
 pub(crate) async fn serve(
     worker: Rc<Worker>,
@@ -99,8 +83,17 @@ pub(crate) async fn serve(
 ) {
     // Small answers must not wait for the client's delayed ACK.
     let _ = stream.set_nodelay(true);
+    let watch = Watch::new(&worker.clock).await;
+    let patience = if too_many.is_some() {
+        LINGER
+    } else {
+        worker.shared.timeouts.keep_alive
+    };
+    let Some(stream) = accept(&worker, &watch, stream, patience).await else {
+        return;
+    };
     let mut connection = Connection {
-        watch: Watch::new(&worker.clock).await,
+        watch,
         peer,
         trust: worker.shared.proxies.trust(peer),
         stream,
@@ -116,6 +109,20 @@ pub(crate) async fn serve(
         return;
     }
     while connection.serve_one().await {}
+}
+
+/// Does the TLS handshake, if the client begins one.
+async fn accept(worker: &Worker, watch: &Watch, socket: TcpStream, patience: Duration) -> Option<Socket> {
+    let mut accepting = pin!(worker.shared.entrance.accept(socket));
+    let accepted = watch.within(Direction::Up, patience, |cx| match accepting.as_mut().poll(cx) {
+        Poll::Pending if worker.clock.is_stopping() => Poll::Ready(Err(io::ErrorKind::Interrupted.into())),
+        polled => polled,
+    });
+    let stream = accepted
+        .await
+        .ok()?
+        .inspect_err(|error| tracing::debug!(%error, "no TLS handshake"));
+    stream.ok().map(Socket::new)
 }
 
 impl Connection {
@@ -184,6 +191,8 @@ impl Connection {
                     new_id: &|| worker.new_id(),
                     tracer: &worker.shared.tracer,
                     door: &worker.shared.door,
+                    is_tls: self.stream.is_tls(),
+                    proxy_proof: worker.shared.access.proxy_proof(),
                 };
                 if let Some((length, request)) =
                     request::read(self.input.data(), origin, limits, &mut self.head, &mut self.entry)?
@@ -205,7 +214,7 @@ impl Connection {
                 timeouts.keep_alive
             } else {
                 // The limit is for the whole head, so that sending a byte now and then does not extend it.
-                let spent = std::time::Duration::from_millis(clock.now_ms().saturating_sub(began_ms));
+                let spent = Duration::from_millis(clock.now_ms().saturating_sub(began_ms));
                 timeouts.request_head.saturating_sub(spent)
             };
             let stop = || clock.is_cut() || (idle && clock.is_stopping());
@@ -213,7 +222,7 @@ impl Connection {
                 &self.watch,
                 Direction::Up,
                 limit,
-                &mut self.stream,
+                &mut self.stream.half(),
                 &mut self.input,
                 stop,
             )
@@ -255,20 +264,18 @@ impl Connection {
             let error = ProxyError::MethodNotAllowed { method, path };
             return Some(self.refuse(&error, keep_alive).await && keep_alive);
         }
-        let (status, kind, body) = if path == "/metrics" {
-            (StatusCode::OK, metrics::CONTENT_TYPE, shared.registry.render())
-        } else {
-            let readiness = shared.tasks.readiness();
-            let status = if readiness.is_ready() {
-                StatusCode::OK
-            } else {
-                StatusCode::SERVICE_UNAVAILABLE
-            };
-            (
-                status,
-                "application/json",
-                serde_json::to_string(&readiness).unwrap_or_default(),
-            )
+        let allowed = Box::pin(shared.access.check(self.entry.credential.text(), Right::Metrics)).await;
+        let (status, kind, body) = match allowed {
+            _ if path == "/ready" => {
+                let readiness = shared.tasks.readiness();
+                (
+                    readiness.status_code(),
+                    "application/json",
+                    readiness.json(allowed.is_ok()),
+                )
+            }
+            Ok(()) => (StatusCode::OK, metrics::CONTENT_TYPE, shared.registry.render()),
+            Err(error) => (error.status, "application/json", error.body().to_string()),
         };
         Some(self.answer(status, (kind, &body), &[], keep_alive).await && keep_alive)
     }
@@ -279,14 +286,15 @@ impl Connection {
         if !NEVER_LIMITED.contains(&&*self.entry.path) {
             shared
                 .limiter
-                .check(self.entry.client, self.entry.started)
+                .check(self.entry.client, self.entry.credential.text(), self.entry.started)
                 .map_err(|refusal| {
                     shared.metrics.limited(refusal.scope);
                     ProxyError::RateLimited(refusal)
                 })?;
         }
         rest.check(shared.limits.body_bytes).map_err(ProxyError::RequestBody)?;
-        let _slot = ForwardingPermit::take(shared)?;
+        let _slot =
+            Permit::take(&shared.forwarding, shared.limits.requests).ok_or(ProxyError::Busy(shared.limits.requests))?;
         request.framing.finish(&mut self.head);
         self.body.clear();
         let mut reserved = None;
@@ -294,7 +302,7 @@ impl Connection {
             if request.expects_continue && self.input.is_empty() {
                 let leave = b"HTTP/1.1 100 Continue\r\n\r\n";
                 let limit = shared.timeouts.write;
-                let told = write_all(&self.watch, Direction::Down, limit, &mut self.stream, leave, b"").await;
+                let told = write_all(&self.watch, Direction::Down, limit, &mut self.stream.half(), leave, b"").await;
                 if told.is_err() {
                     return Ok(Outcome::Gone);
                 }
@@ -303,7 +311,7 @@ impl Connection {
                 watch: &self.watch,
                 timeouts: &shared.timeouts,
                 limits: &shared.limits,
-                from: &mut self.stream.split().0,
+                from: &mut self.stream.half(),
                 input: &mut self.input,
             };
             let may_repeat = request.is_repeatable();
@@ -380,9 +388,16 @@ impl Connection {
     /// Sends what is in `out`.
     async fn flush(&mut self, keep_alive: bool) -> bool {
         let limit = self.worker.shared.timeouts.write;
-        let sent = write_all(&self.watch, Direction::Down, limit, &mut self.stream, &self.out, b"")
-            .await
-            .is_ok();
+        let sent = write_all(
+            &self.watch,
+            Direction::Down,
+            limit,
+            &mut self.stream.half(),
+            &self.out,
+            b"",
+        )
+        .await
+        .is_ok();
         if sent && !keep_alive {
             self.close(true).await;
         }
@@ -392,7 +407,7 @@ impl Connection {
     /// Closes the connection. If `unread` bytes were left on it, the kernel would reset the connection and the client
     /// could lose the answer (RFC 9112, section 9.6). So they are read and dropped for a while first.
     async fn close(&mut self, unread: bool) {
-        let _ = self.stream.shutdown().await;
+        let _ = shut_down(&self.watch, Direction::Down, LINGER, &mut self.stream.half()).await;
         let begun = Instant::now();
         while unread && begun.elapsed() < LINGER_MAX {
             self.input.consume(self.input.len());
@@ -401,7 +416,7 @@ impl Connection {
                 &self.watch,
                 Direction::Up,
                 LINGER,
-                &mut self.stream,
+                &mut self.stream.half(),
                 &mut self.input,
                 stop,
             )

@@ -6,13 +6,12 @@
 
 use std::io;
 
-use tokio::net::tcp::{ReadHalf, WriteHalf};
-
 use crate::access_entry::Entry;
 use crate::buffer::Buffer;
 use crate::chunked::Chunked;
 use crate::head::{Framing, answer, answer::Answer, request::Request};
 use crate::limits::{SILENCE_LOOK_EVERY, Timeouts};
+use crate::socket::Half;
 use crate::transfer::{append, fill, recode, write_all};
 use crate::upload::Progress;
 use crate::watch::{Direction, Watch};
@@ -22,9 +21,9 @@ use crate::watch::{Direction, Watch};
 pub(crate) struct Sink<'a, 'b, 'c> {
     pub(crate) watch: &'a Watch,
     pub(crate) timeouts: &'a Timeouts,
-    pub(crate) from: &'a mut ReadHalf<'b>,
+    pub(crate) from: &'a mut Half<'b>,
     pub(crate) input: &'a mut Buffer,
-    pub(crate) to: &'a mut WriteHalf<'c>,
+    pub(crate) to: &'a mut Half<'c>,
     pub(crate) out: &'a mut Vec<u8>,
 }
 
@@ -239,6 +238,9 @@ pub(crate) fn own_head(
     if status == http::StatusCode::METHOD_NOT_ALLOWED {
         // The methods of the load balancer's own paths. A 405 must list them (RFC 9110, section 15.5.6).
         out.extend_from_slice(b"allow: GET, HEAD\r\n");
+    }
+    if status == http::StatusCode::UNAUTHORIZED {
+        out.extend_from_slice(b"www-authenticate: Bearer\r\n");
     }
     out.extend_from_slice(cors);
     Framing::Length(bytes as u64).finish(out);

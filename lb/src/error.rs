@@ -12,7 +12,7 @@ use service::door::Refusal as DoorRefusal;
 
 use crate::chunked::BadChunk;
 use crate::limits::HEADERS_MAX;
-use crate::rate_limit::{Refusal, Scope};
+use crate::rate_limit::Refusal;
 
 /// Reading the request's body failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -51,10 +51,12 @@ pub(crate) enum ProxyError {
     HeadersTooLarge { bytes: usize, max_bytes: usize },
     #[error("{method} {path} is not served here; GET is")]
     MethodNotAllowed { method: String, path: &'static str },
-    #[error("rate limit ({})", match .0.scope { Scope::Global => "global", Scope::Client => "client" })]
+    #[error("rate limit ({})", .0.scope.name())]
     RateLimited(Refusal),
     #[error("more than {0} requests are under way; try again soon")]
     Busy(usize),
+    #[error("more than {0} event streams are open; try again soon")]
+    TooManyStreams(usize),
     #[error("more than {0} connections from one client")]
     TooManyConnections(usize),
     #[error("no address of {0} is known yet")]
@@ -94,7 +96,7 @@ impl ProxyError {
             Self::TooManyHeaders | Self::HeadersTooLarge { .. } => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
             Self::MethodNotAllowed { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::RateLimited(_) | Self::TooManyConnections(_) => StatusCode::TOO_MANY_REQUESTS,
-            Self::Busy(_) | Self::NoBackend(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Busy(_) | Self::TooManyStreams(_) | Self::NoBackend(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Unreachable { .. } | Self::BrokenOff { .. } => StatusCode::BAD_GATEWAY,
             Self::Timeout { .. } => StatusCode::GATEWAY_TIMEOUT,
         }
@@ -110,7 +112,9 @@ impl ProxyError {
                 ("ratelimit-remaining", 0),
                 ("ratelimit-reset", refusal.full_after_sec),
             ],
-            Self::Busy(_) | Self::NoBackend(_) | Self::TooManyConnections(_) => vec![("retry-after", 1)],
+            Self::Busy(_) | Self::TooManyStreams(_) | Self::NoBackend(_) | Self::TooManyConnections(_) => {
+                vec![("retry-after", 1)]
+            }
             _ => Vec::new(),
         }
     }
@@ -132,6 +136,7 @@ impl ProxyError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rate_limit::Scope;
 
     #[test]
     fn rate_limit_answers_are_the_documented_ones() {

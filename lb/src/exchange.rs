@@ -20,8 +20,6 @@ use std::task::Poll;
 use std::time::Instant;
 
 use tokio::io::AsyncWrite;
-use tokio::net::TcpStream;
-use tokio::net::tcp::WriteHalf;
 
 use crate::backends::{Backends, Pick};
 use crate::buffer::Buffer;
@@ -30,6 +28,7 @@ use crate::download::{End, HeadError, Sink};
 use crate::error::{BodyError, ProxyError};
 use crate::head::request::Request;
 use crate::limits::MAX_ATTEMPTS;
+use crate::socket::{Half, Socket};
 use crate::transfer::race;
 use crate::tunnel;
 use crate::upload::{Progress, RemainingBody, Source};
@@ -118,7 +117,7 @@ impl Connection {
             let _under_way = backends.begin(&pick.backend);
             // At most two rounds: if a pooled connection was dead, a new one is tried.
             loop {
-                let upstream = match self.lease(&pick, reuse).await {
+                let upstream = match self.lease(backends, &pick, reuse).await {
                     Ok(upstream) => upstream,
                     Err(error) => {
                         let failed_at = Instant::now();
@@ -191,14 +190,14 @@ impl Connection {
 
     /// Gets a connection to this gateway: a suitable idle one, otherwise a new one. A failure counts against the
     /// gateway.
-    async fn lease(&self, pick: &Pick, reuse: Reuse) -> io::Result<Upstream> {
+    async fn lease(&self, backends: &Backends, pick: &Pick, reuse: Reuse) -> io::Result<Upstream> {
         let (worker, addr) = (&self.worker, pick.backend.addr);
         if let Some(upstream) = worker.pool.take(addr, reuse, worker.clock.now_ms()) {
             return Ok(upstream);
         }
         worker.shared.metrics.connects.inc();
         let limit = worker.shared.timeouts.connect;
-        let mut connecting = pin!(TcpStream::connect(addr));
+        let mut connecting = Box::pin(backends.hosts.connect(addr, worker.shared.access.tls()));
         let connected = self
             .watch
             .within(Direction::Down, limit, |cx| connecting.as_mut().poll(cx));
@@ -211,11 +210,9 @@ impl Connection {
         let connected = connected.await.unwrap_or_else(timed_out);
         match connected {
             Ok(stream) => {
-                // Small requests must not wait for the gateway's delayed ACK.
-                stream.set_nodelay(true)?;
                 pick.backend.connected();
                 Ok(Upstream {
-                    stream,
+                    stream: Socket::new(stream),
                     backend: Arc::clone(&pick.backend),
                     reused: false,
                 })
@@ -232,7 +229,7 @@ impl Connection {
     /// gateway if this one falls silent.
     async fn send_over(
         &mut self,
-        mut upstream: Upstream,
+        upstream: Upstream,
         backends: &Backends,
         request: &Request,
         rest: &mut RemainingBody,
@@ -245,6 +242,7 @@ impl Connection {
         let progress = Progress::new(worker.clock.now_ms());
         let backend = Arc::clone(&upstream.backend);
         backend.asked();
+        let _stream_permit;
         let (answer, end) = {
             let (mut client_reads, mut client_writes) = self.stream.split();
             let (mut gateway_reads, mut gateway_writes) = upstream.stream.split();
@@ -291,14 +289,19 @@ impl Connection {
             shared.metrics.upstream_seconds.observe(took.as_secs_f64());
             backends.answered(&backend, answer.status, took, now);
             self.entry.upstream = Some((backend.addr, took));
+            let is_stream = answer.is_event_stream || answer.status == 101;
+            _stream_permit = match shared.admit_answer(&self.entry, answer.status, is_stream, now) {
+                Ok(permit) => permit,
+                Err(error) => return SendOutcome::Ended(Outcome::Refused(error)),
+            };
             self.entry.status = answer.status;
-            self.entry.stream = answer.is_event_stream || answer.status == 101;
+            self.entry.stream = is_stream;
             let end = race(sink.body(&answer, &mut self.entry), side.as_mut()).await;
             (answer, end.unwrap_or(End::Broken))
         };
         if answer.status == 101 && end == End::Whole {
-            let gateway = (&mut upstream.stream, &mut from_gateway);
-            let client = (&mut self.stream, &mut self.input);
+            let gateway = (&upstream.stream, &mut from_gateway);
+            let client = (&self.stream, &mut self.input);
             self.entry.bytes = tunnel::run(watch, &shared.timeouts, client, gateway).await;
             return SendOutcome::Ended(Outcome::Answered { keep_alive: false });
         }
@@ -318,7 +321,7 @@ impl Connection {
 }
 
 /// Writes as much as the connection accepts at once, which may be nothing.
-async fn write_now(to: &mut WriteHalf<'_>, head: &[u8], body: &[u8]) -> io::Result<usize> {
+async fn write_now(to: &mut Half<'_>, head: &[u8], body: &[u8]) -> io::Result<usize> {
     poll_fn(|cx| {
         let written = if body.is_empty() {
             Pin::new(&mut *to).poll_write(cx, head)

@@ -11,13 +11,13 @@
 //!
 //! - [`config`](Config): settings. `limits`: every limit and timeout.
 //! - `worker`: threads, and which one gets a connection. `shared`: the state they use. `watch`: deadlines and the stop
-//!   signal. `buffer`: read buffers.
+//!   signal. `buffer`: read buffers. `socket`: a connection with or without TLS.
 //! - `connection`: a client's requests, one after the other. `exchange`: one request, its answer and its retries.
 //! - `head`: heads of requests and answers. `chunked`: the chunked coding.
 //! - `upload`, `download`, `tunnel`: forwarding in each direction. `transfer`: what they have in common.
 //! - `routes`: which service a path leads to. `resolve`: names to addresses. `backends`: choosing a gateway, with `health` and `policy`. `check`: health checks.
-//!   `retry`: the retry budget. `upstream`: idle connections.
-//! - `clients`: identifies clients and limits their connections. `rate_limit`: token buckets.
+//!   `retry`: the retry budget. `hosts`: new connections. `upstream`: idle ones.
+//! - `clients`: identifies clients and limits their connections. `rate_limit`: token buckets. `permit`: counts what is under way.
 //! - `access_log`, `access_entry`, `access_format`: one line per request. `traces`: requests as parts of traces.
 
 mod access_entry;
@@ -35,14 +35,17 @@ mod error;
 mod exchange;
 mod head;
 mod health;
+mod hosts;
 mod limits;
 mod metrics;
+mod permit;
 mod policy;
 mod rate_limit;
 mod resolve;
 mod retry;
 mod routes;
 mod shared;
+mod socket;
 mod traces;
 mod transfer;
 mod tunnel;
@@ -58,6 +61,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use access::{Access, KeySource};
 use anyhow::Context;
 use service::door::Door;
 use service::metrics::Metrics;
@@ -146,6 +150,17 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
         .context("cannot start the access log")?;
     let tasks = Tasks::new(shutdown.child());
     let tracer = config.traces.start(Config::NAME, &registry, &tasks)?;
+    let access = Access::new(
+        Config::NAME,
+        &config.door,
+        KeySource::Optional(config.kv_url.as_deref()),
+    )?;
+    access.start(&tasks);
+    let entrance = config.entrance(access.tls().clone())?;
+    if config.lb_cert.is_some() {
+        let entrance = entrance.clone();
+        access::watch_files(&tasks, "public certificate", move || entrance.error());
+    }
     let backends = Arc::new(Backends::new(
         BackendSettings::from(&config),
         parts.seed,
@@ -159,9 +174,10 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
     });
     if let Some(checks) = Checks::of(&config) {
         let (backends, path) = (Arc::clone(&backends), Arc::<str>::from(checks.path.as_str()));
+        let (asked, tls) = (Arc::clone(&backends), access.tls().clone());
         let ask = move |addr| {
-            let path = Arc::clone(&path);
-            async move { check::ask(addr, &path).await }
+            let (asked, tls, path) = (Arc::clone(&asked), tls.clone(), Arc::clone(&path));
+            async move { check::ask(&asked.hosts, &tls, addr, &path).await }
         };
         let silence = HEALTH_MAX_SILENCE.max((checks.interval + checks.timeout) * 3);
         tasks.spawn("health checks", silence, move |heartbeat, shutdown| {
@@ -183,6 +199,10 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
         door: Door::new(&config.door, listener.local_addr()?.port()),
         per_client: ConnectionLimit::new(config.limits.lb_max_connections_per_client),
         forwarding: AtomicUsize::new(0),
+        streams: AtomicUsize::new(0),
+        wrong_keys: RateLimiter::new(None, Some(limits::WRONG_KEYS)),
+        access,
+        entrance,
         replay_memory: Arc::new(ReplayMemory::new(config.limits.lb_replay_memory_bytes)),
         log: log.clone(),
         tracer,

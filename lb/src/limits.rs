@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use service::bucket::Limit;
+
 /// Gateways tried for a request of which nothing has been sent yet.
 pub(crate) const MAX_ATTEMPTS: usize = 4;
 
@@ -91,6 +93,12 @@ pub(crate) const SILENCE_LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Clients whose token buckets are stored. The client that was inactive for longest is removed first.
 pub(crate) const CLIENTS_MAX: usize = 65_536;
 
+/// Wrong keys that a client may send: thirty a minute.
+pub(crate) const WRONG_KEYS: Limit = Limit {
+    rate_per_sec: 0.5,
+    burst: 30.0,
+};
+
 /// Bytes of lines that wait to be written to the access log. Further lines are dropped and counted.
 pub(crate) const ACCESS_QUEUE_MAX_BYTES: usize = 4 * 1024 * 1024;
 
@@ -138,6 +146,8 @@ pub(crate) struct Limits {
     pub(crate) connections: usize,
     /// Requests forwarded at once.
     pub(crate) requests: usize,
+    /// Event streams and tunnels among them.
+    pub(crate) streams: usize,
     /// Bytes of a request's header names and values together.
     pub(crate) head_bytes: usize,
     /// Bytes of a request's path and query.

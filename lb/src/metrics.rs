@@ -149,10 +149,7 @@ impl LbMetrics {
     }
 
     pub(crate) fn limited(&self, scope: Scope) {
-        let scope = match scope {
-            Scope::Global => "global",
-            Scope::Client => "client",
-        };
+        let scope = scope.name();
         self.limited.get_or_create(&ScopeLabels { scope }).inc();
     }
 

@@ -1,20 +1,21 @@
-//! Token buckets: one for all clients together, and one per client.
+//! Token buckets: one for all clients together, one per client, and one per API key.
 //!
 //! - Within any `t` seconds, at most `burst + rate × t` requests pass a bucket.
 //! - A refusal says after how many whole seconds (at least 1) a token is available, if no other request takes it.
-//! - A request that one bucket refuses takes no token from the other.
+//! - A request that one bucket refuses takes no token from the others.
 //! - At most [`CLIENTS_MAX`] clients are stored. A removed client starts again with a full bucket.
 //!
 //! The caller passes the time.
 
+use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use lru::LruCache;
 use service::bucket::{Bucket, Limit};
+use service::net::client_network;
 
-use crate::clients::client_network;
 use crate::limits::CLIENTS_MAX;
 
 /// Which bucket was empty.
@@ -22,6 +23,20 @@ use crate::limits::CLIENTS_MAX;
 pub(crate) enum Scope {
     Global,
     Client,
+    Key,
+    WrongKeys,
+}
+
+impl Scope {
+    /// The name in errors and metrics.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Global => "global",
+            Self::Client => "client",
+            Self::Key => "key",
+            Self::WrongKeys => "wrong keys",
+        }
+    }
 }
 
 /// A request over a limit.
@@ -41,12 +56,15 @@ pub(crate) struct RateLimiter {
     global: Option<Limit>,
     client: Option<Limit>,
     buckets: Mutex<Buckets>,
+    hasher: RandomState,
 }
 
 #[derive(Debug)]
 struct Buckets {
     global: Option<Bucket>,
     clients: LruCache<IpAddr, Bucket>,
+    /// By the key's hash.
+    keys: LruCache<u64, Bucket>,
 }
 
 impl RateLimiter {
@@ -59,40 +77,54 @@ impl RateLimiter {
                 // The size is checked in `check`. A bounded cache would allocate all its memory at once, even without a
                 // limit.
                 clients: LruCache::unbounded(),
+                keys: LruCache::unbounded(),
             }),
+            hasher: RandomState::new(),
         }
     }
 
     /// Takes a token from each bucket, or none at all.
-    pub(crate) fn check(&self, client: IpAddr, now: Instant) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, client: IpAddr, key: Option<&str>, now: Instant) -> Result<(), Refusal> {
         if self.global.is_none() && self.client.is_none() {
             return Ok(());
         }
         // No panic can leave the buckets half changed, so a poisoned lock is still good.
         let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
-        let Buckets { global, clients } = &mut *buckets;
-        let mut taken_global = None;
-        if let Some(limit) = self.global {
-            let bucket = global.get_or_insert_with(|| Bucket::full(limit, now));
-            bucket.refill(limit, now);
-            refuse(bucket, limit, Scope::Global)?;
-            taken_global = Some(bucket);
+        let Buckets { global, clients, keys } = &mut *buckets;
+        let key = key.map(|key| self.hasher.hash_one(key));
+        let mut concerned = [
+            self.global.map(|limit| {
+                (
+                    global.get_or_insert_with(|| Bucket::full(limit, now)),
+                    limit,
+                    Scope::Global,
+                )
+            }),
+            self.client.map(|limit| {
+                (
+                    bucket_of(clients, client_network(client), limit, now),
+                    limit,
+                    Scope::Client,
+                )
+            }),
+            self.client
+                .zip(key)
+                .map(|(limit, key)| (bucket_of(keys, key, limit, now), limit, Scope::Key)),
+        ];
+        for (bucket, limit, scope) in concerned.iter_mut().flatten() {
+            bucket.refill(*limit, now);
+            refuse(bucket, *limit, *scope)?;
         }
-        if let Some(limit) = self.client {
-            let client = client_network(client);
-            if clients.len() >= CLIENTS_MAX && !clients.contains(&client) {
-                clients.pop_lru();
-            }
-            let bucket = clients.get_or_insert_mut(client, || Bucket::full(limit, now));
-            bucket.refill(limit, now);
-            refuse(bucket, limit, Scope::Client)?;
-            bucket.take();
-        }
-        if let Some(bucket) = taken_global {
-            bucket.take();
-        }
+        concerned.into_iter().flatten().for_each(|(bucket, ..)| bucket.take());
         Ok(())
     }
+}
+
+fn bucket_of<K: Hash + Eq>(buckets: &mut LruCache<K, Bucket>, owner: K, limit: Limit, now: Instant) -> &mut Bucket {
+    if buckets.len() >= CLIENTS_MAX && !buckets.contains(&owner) {
+        buckets.pop_lru();
+    }
+    buckets.get_or_insert_mut(owner, || Bucket::full(limit, now))
 }
 
 fn refuse(bucket: &Bucket, limit: Limit, scope: Scope) -> Result<(), Refusal> {
@@ -120,31 +152,39 @@ mod tests {
     const BOB: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
 
     #[test]
+    fn a_key_has_one_limit_for_all_its_addresses() {
+        let (limiter, now) = (RateLimiter::new(None, Limit::new(1.0, 1.0)), Instant::now());
+        assert_eq!(limiter.check(ALICE, Some("one"), now), Ok(()));
+        assert_eq!(limiter.check(BOB, Some("one"), now).unwrap_err().scope, Scope::Key);
+        assert_eq!(limiter.check(BOB, Some("other"), now), Ok(()));
+    }
+
+    #[test]
     fn no_limit_lets_everything_pass() {
         let limiter = RateLimiter::new(Limit::new(0.0, 5.0), Limit::new(0.0, 0.0));
         let now = Instant::now();
-        assert!((0..1000).all(|_| limiter.check(ALICE, now).is_ok()));
+        assert!((0..1000).all(|_| limiter.check(ALICE, None, now).is_ok()));
     }
 
     #[test]
     fn a_client_over_its_limit_spends_nothing_of_the_global_one() {
         let limiter = RateLimiter::new(Limit::new(1.0, 3.0), Limit::new(1.0, 2.0));
         let now = Instant::now();
-        assert!(limiter.check(ALICE, now).is_ok() && limiter.check(ALICE, now).is_ok());
+        assert!(limiter.check(ALICE, None, now).is_ok() && limiter.check(ALICE, None, now).is_ok());
         for _ in 0..10 {
-            assert_eq!(limiter.check(ALICE, now).unwrap_err().scope, Scope::Client);
+            assert_eq!(limiter.check(ALICE, None, now).unwrap_err().scope, Scope::Client);
         }
-        assert!(limiter.check(BOB, now).is_ok(), "one global token is left");
-        assert_eq!(limiter.check(BOB, now).unwrap_err().scope, Scope::Global);
-        assert!(limiter.check(BOB, now + Duration::from_secs(1)).is_ok());
+        assert!(limiter.check(BOB, None, now).is_ok(), "one global token is left");
+        assert_eq!(limiter.check(BOB, None, now).unwrap_err().scope, Scope::Global);
+        assert!(limiter.check(BOB, None, now + Duration::from_secs(1)).is_ok());
     }
 
     #[test]
     fn a_refusal_tells_the_size_and_when_it_is_full_again() {
         let limiter = RateLimiter::new(None, Limit::new(0.5, 3.0));
         let now = Instant::now();
-        while limiter.check(ALICE, now).is_ok() {}
-        let refusal = limiter.check(ALICE, now).unwrap_err();
+        while limiter.check(ALICE, None, now).is_ok() {}
+        let refusal = limiter.check(ALICE, None, now).unwrap_err();
         let told = (refusal.burst, refusal.retry_after_sec, refusal.full_after_sec);
         assert_eq!(told, (3, 2, 6));
     }
@@ -153,13 +193,13 @@ mod tests {
     fn addresses_of_one_ipv6_network_share_a_bucket() {
         let limiter = RateLimiter::new(None, Limit::new(0.1, 1.0));
         let now = Instant::now();
-        assert!(limiter.check("2001:db8::1".parse().unwrap(), now).is_ok());
-        assert!(limiter.check("2001:db8::2".parse().unwrap(), now).is_err());
-        assert!(limiter.check("2001:db8:0:1::1".parse().unwrap(), now).is_ok());
-        assert!(limiter.check(ALICE, now).is_ok());
+        assert!(limiter.check("2001:db8::1".parse().unwrap(), None, now).is_ok());
+        assert!(limiter.check("2001:db8::2".parse().unwrap(), None, now).is_err());
+        assert!(limiter.check("2001:db8:0:1::1".parse().unwrap(), None, now).is_ok());
+        assert!(limiter.check(ALICE, None, now).is_ok());
         let mapped = "::ffff:10.0.0.1".parse().unwrap();
         assert!(
-            limiter.check(mapped, now).is_err(),
+            limiter.check(mapped, None, now).is_err(),
             "the same client over IPv6 notation"
         );
     }
@@ -169,7 +209,7 @@ mod tests {
         let limiter = RateLimiter::new(None, Limit::new(1.0, 1.0));
         let now = Instant::now();
         for n in 0..u32::try_from(CLIENTS_MAX).unwrap() + 10 {
-            let _ = limiter.check(IpAddr::V4(n.into()), now);
+            let _ = limiter.check(IpAddr::V4(n.into()), None, now);
         }
         assert_eq!(limiter.buckets.lock().unwrap().clients.len(), CLIENTS_MAX);
     }
@@ -190,14 +230,14 @@ mod tests {
             let mut passed = Vec::new();
             for gap_ms in gaps_ms {
                 now += Duration::from_millis(gap_ms);
-                match limiter.check(ALICE, now) {
+                match limiter.check(ALICE, None, now) {
                     Ok(()) => passed.push(now),
                     Err(refusal) => {
                         // `Retry-After` must hold: no other request came, so a token is available by then.
                         let probe = RateLimiter::new(Some(limit), None);
                         probe.buckets.lock().unwrap().global = limiter.buckets.lock().unwrap().global;
                         prop_assert!(refusal.retry_after_sec >= 1);
-                        prop_assert_eq!(probe.check(ALICE, now + Duration::from_secs(refusal.retry_after_sec)), Ok(()));
+                        prop_assert_eq!(probe.check(ALICE, None, now + Duration::from_secs(refusal.retry_after_sec)), Ok(()));
                     }
                 }
             }
@@ -216,9 +256,9 @@ mod tests {
             let limit = Limit::new(rate, f64::from(burst)).unwrap();
             let limiter = RateLimiter::new(None, Some(limit));
             let start = Instant::now();
-            while limiter.check(ALICE, start).is_ok() {}
+            while limiter.check(ALICE, None, start).is_ok() {}
             let later = start + Duration::from_secs_f64(limit.burst / limit.rate_per_sec) * 3;
-            let passed = (0..burst * 2).filter(|_| limiter.check(ALICE, later).is_ok()).count();
+            let passed = (0..burst * 2).filter(|_| limiter.check(ALICE, None, later).is_ok()).count();
             prop_assert_eq!(passed, usize::try_from(burst).unwrap());
         }
     }

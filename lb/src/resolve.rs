@@ -60,6 +60,11 @@ pub(crate) async fn keep_resolved(
             }
         }
         let addrs: Vec<SocketAddr> = known.iter().flatten().copied().collect();
+        let hosts = targets
+            .iter()
+            .zip(&known)
+            .flat_map(|(target, addrs)| addrs.iter().map(|addr| (*addr, target.host.clone())));
+        backends.hosts.replace(hosts.collect());
         backends.replace(&addrs);
         match &failure {
             Some(error) if !was_failing => tracing::warn!(%error, "cannot resolve a target; keeping what was known"),

@@ -5,18 +5,24 @@ use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::time::Instant;
 
+use access::Access;
 use service::Tasks;
 use service::door::Door;
 use service::metrics::Metrics;
+use service::tls::Entrance;
 use trace::Tracer;
 
+use crate::access_entry::{Credential, Entry};
 use crate::access_log::AccessLog;
 use crate::buffer::Memory;
 use crate::clients::{ConnectionLimit, Proxies};
+use crate::error::ProxyError;
 use crate::limits::{Limits, Timeouts};
 use crate::metrics::LbMetrics;
-use crate::rate_limit::RateLimiter;
+use crate::permit::Permit;
+use crate::rate_limit::{RateLimiter, Refusal, Scope};
 use crate::routes::Routes;
 use crate::upload::ReplayMemory;
 use crate::upstream::Pool;
@@ -31,9 +37,15 @@ pub(crate) struct Shared {
     pub(crate) limits: Limits,
     pub(crate) proxies: Proxies,
     pub(crate) door: Door,
+    pub(crate) access: Access,
+    pub(crate) entrance: Entrance,
+    /// Counts the wrong keys of each client.
+    pub(crate) wrong_keys: RateLimiter,
     pub(crate) per_client: Arc<ConnectionLimit>,
     /// Requests that are being forwarded.
     pub(crate) forwarding: AtomicUsize,
+    /// Event streams and tunnels among them.
+    pub(crate) streams: AtomicUsize,
     pub(crate) replay_memory: Arc<ReplayMemory>,
     pub(crate) log: AccessLog,
     /// Off unless traces are exported.
@@ -41,6 +53,31 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<LbMetrics>,
     pub(crate) registry: Metrics,
     pub(crate) tasks: Tasks,
+}
+
+impl Shared {
+    /// The limits that depend on the answer. A stream gets a permit to hold while it lasts.
+    ///
+    /// A client with too many wrong keys gets 429 in the place of 401. Its valid keys still pass, because many clients may share an address.
+    pub(crate) fn admit_answer(
+        &self,
+        entry: &Entry,
+        status: u16,
+        is_stream: bool,
+        now: Instant,
+    ) -> Result<Option<Permit<'_>>, ProxyError> {
+        if let (401, Credential::Key(_)) = (status, &entry.credential)
+            && let Err(refusal) = self.wrong_keys.check(entry.client, None, now)
+        {
+            let scope = Scope::WrongKeys;
+            self.metrics.limited(scope);
+            return Err(ProxyError::RateLimited(Refusal { scope, ..refusal }));
+        }
+        let most = self.limits.streams;
+        is_stream
+            .then(|| Permit::take(&self.streams, most).ok_or(ProxyError::TooManyStreams(most)))
+            .transpose()
+    }
 }
 
 /// What the connections of one worker share.

@@ -46,10 +46,7 @@ pub(crate) async fn write_all(
                 ([], one) | (one, []) => to.poll_write(cx, one),
                 (head, body) => to.poll_write_vectored(cx, &[IoSlice::new(head), IoSlice::new(body)]),
             };
-            match polled {
-                Poll::Pending if watch.clock.is_cut() => Poll::Ready(Err(io::ErrorKind::Interrupted.into())),
-                polled => polled,
-            }
+            unless_cut(watch, polled)
         });
         let written = write.await.unwrap_or_else(|Elapsed| Err(too_slow(limit)))?;
         if written == 0 {
@@ -59,7 +56,28 @@ pub(crate) async fn write_all(
         head = &head[of_head..];
         body = &body[written - of_head..];
     }
-    Ok(())
+    // TLS may have kept some of it.
+    let flush = watch.within(side, limit, |cx| unless_cut(watch, Pin::new(&mut *to).poll_flush(cx)));
+    flush.await.unwrap_or_else(|Elapsed| Err(too_slow(limit)))
+}
+
+/// Ends a wait once the grace period of a stop is over.
+fn unless_cut<T>(watch: &Watch, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    match polled {
+        Poll::Pending if watch.clock.is_cut() => Poll::Ready(Err(io::ErrorKind::Interrupted.into())),
+        polled => polled,
+    }
+}
+
+/// Ends one direction. With TLS that is a write, which may have to wait.
+pub(crate) async fn shut_down(
+    watch: &Watch,
+    side: Direction,
+    limit: Duration,
+    to: &mut (impl AsyncWrite + Unpin),
+) -> io::Result<()> {
+    let end = watch.within(side, limit, |cx| Pin::new(&mut *to).poll_shutdown(cx));
+    end.await.unwrap_or_else(|Elapsed| Err(too_slow(limit)))
 }
 
 fn too_slow(limit: Duration) -> io::Error {

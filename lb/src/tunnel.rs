@@ -5,11 +5,11 @@ use std::pin::{Pin, pin};
 use std::task::Poll;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 
 use crate::buffer::Buffer;
 use crate::limits::Timeouts;
-use crate::transfer::{fill, write_all};
+use crate::socket::Socket;
+use crate::transfer::{fill, shut_down, write_all};
 use crate::watch::{Direction, Watch};
 
 /// Forwards bytes until both sides have closed, one breaks, both are silent for too long, or the load balancer stops.
@@ -17,8 +17,8 @@ use crate::watch::{Direction, Watch};
 pub(crate) async fn run(
     watch: &Watch,
     timeouts: &Timeouts,
-    (client, from_client): (&mut TcpStream, &mut Buffer),
-    (gateway, from_gateway): (&mut TcpStream, &mut Buffer),
+    (client, from_client): (&Socket, &mut Buffer),
+    (gateway, from_gateway): (&Socket, &mut Buffer),
 ) -> u64 {
     let (mut client_reads, mut client_writes) = client.split();
     let (mut gateway_reads, mut gateway_writes) = gateway.split();
@@ -87,7 +87,7 @@ async fn pass(
         buffer.consume(ready);
         let stop = || watch.clock.is_stopping();
         if fill(watch, side, timeouts.tunnel_idle, from, buffer, stop).await? == 0 {
-            return std::future::poll_fn(|cx| Pin::new(&mut *to).poll_shutdown(cx)).await;
+            return shut_down(watch, side, timeouts.write, to).await;
         }
     }
 }

@@ -12,13 +12,12 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use tokio::net::tcp::{ReadHalf, WriteHalf};
-
 use crate::buffer::Buffer;
 use crate::chunked::Chunked;
 use crate::error::BodyError;
 use crate::head::Framing;
 use crate::limits::{Limits, Timeouts};
+use crate::socket::Half;
 use crate::transfer::{fill, recode, write_all};
 use crate::watch::{Direction, Watch};
 
@@ -124,7 +123,7 @@ pub(crate) struct Source<'a, 'b> {
     pub(crate) watch: &'a Watch,
     pub(crate) timeouts: &'a Timeouts,
     pub(crate) limits: &'a Limits,
-    pub(crate) from: &'a mut ReadHalf<'b>,
+    pub(crate) from: &'a mut Half<'b>,
     pub(crate) input: &'a mut Buffer,
 }
 
@@ -175,7 +174,7 @@ impl Source<'_, '_> {
     /// gateway may have answered already.
     pub(crate) async fn run(
         &mut self,
-        to: &mut WriteHalf<'_>,
+        to: &mut Half<'_>,
         unsent: [&[u8]; 2],
         mut rest: RemainingBody,
         progress: &Progress,

@@ -8,18 +8,16 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::task::{Context, Waker};
 use std::time::Duration;
-
-use tokio::net::TcpStream;
 
 use crate::backends::Backend;
 use crate::limits::IDLE_FOR_UNREPEATABLE;
+use crate::socket::Socket;
 
 /// A connection that is in use by one request. Dropping it closes it, and [`Pool::put`] keeps it.
 #[derive(Debug)]
 pub(crate) struct Upstream {
-    pub(crate) stream: TcpStream,
+    pub(crate) stream: Socket,
     pub(crate) backend: Arc<Backend>,
     /// It has carried a request before, so the gateway may be closing it right now.
     pub(crate) reused: bool,
@@ -72,7 +70,7 @@ impl Pool {
         let idle = idle.get_mut(&addr)?;
         while idle.last().is_some_and(|newest| newest.is_young(max_idle, now_ms)) {
             let mut upstream = idle.pop()?.upstream;
-            if upstream.is_quiet() {
+            if upstream.stream.is_quiet() {
                 upstream.reused = true;
                 return Some(upstream);
             }
@@ -98,7 +96,7 @@ impl Pool {
             if !known.iter().any(|backend| backend.addr == *addr) {
                 return false;
             }
-            idle.retain(|one| one.is_young(self.timeout, now_ms) && one.upstream.is_quiet());
+            idle.retain(|one| one.is_young(self.timeout, now_ms) && one.upstream.stream.is_quiet());
             !idle.is_empty()
         });
     }
@@ -112,13 +110,5 @@ impl Pool {
 impl Idle {
     fn is_young(&self, max_idle: Duration, now_ms: u64) -> bool {
         Duration::from_millis(now_ms.saturating_sub(self.since_ms)) <= max_idle
-    }
-}
-
-impl Upstream {
-    /// Whether nothing was received on it, not even its end. Needs no system call.
-    fn is_quiet(&self) -> bool {
-        let mut cx = Context::from_waker(Waker::noop());
-        self.stream.poll_read_ready(&mut cx).is_pending()
     }
 }

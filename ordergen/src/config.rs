@@ -3,10 +3,12 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use access::{CUSTOMER, Secret};
 use clap::Parser;
 use domain::no_fly::NoFlyArgs;
 use domain::zones::ROME;
-use reqwest::Url;
+use http_client::{Credentials, Url};
+use service::auth::{ClientArgs, DEFAULT_TENANT, SecretArgs};
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, non_negative, positive, switch};
 
@@ -30,6 +32,14 @@ pub struct Config {
     /// The load balancer
     #[arg(long, env = "LB_URL", default_value = "http://lb:8080", value_parser = base_url, value_name = "URL")]
     pub lb_url: Url,
+
+    /// Its key and certificate.
+    #[command(flatten)]
+    pub client: ClientArgs,
+
+    /// Without API_KEY, it derives the key of a customer from this.
+    #[command(flatten)]
+    pub secret: SecretArgs,
 
     /// Accepted orders after which it ends; 0 = for ever
     #[arg(long, env = "TOTAL", default_value = "0", value_name = "N")]
@@ -121,6 +131,17 @@ impl Config {
     }
 }
 
+impl Config {
+    pub(crate) fn credentials(&self) -> Result<Credentials, SettingError> {
+        let mut credentials = self.client.credentials()?;
+        // Another program's variable SECRET must not stop the demo, so one that cannot be ours is ignored.
+        if let (None, Ok(secret)) = (&credentials.authorization, self.secret.required()) {
+            credentials.authorization = Some(Secret::new(secret).authorization(CUSTOMER, DEFAULT_TENANT));
+        }
+        Ok(credentials)
+    }
+}
+
 impl Program for Config {
     const NAME: &'static str = "ordergen";
 
@@ -188,7 +209,7 @@ fn concurrency(text: &str) -> Result<usize, String> {
 fn base_url(text: &str) -> Result<Url, String> {
     const EXPECTED: &str = "http://host:port is expected";
     let url = Url::parse(text.trim()).map_err(|error| format!("{EXPECTED} ({error})"))?;
-    if url.scheme() == "http" && url.has_host() && url.query().is_none() {
+    if matches!(url.scheme(), "http" | "https") && url.has_host() && url.query().is_none() {
         Ok(url)
     } else {
         Err(EXPECTED.to_owned())

@@ -3,13 +3,12 @@
 //! All attempts of an order carry the same `Idempotency-Key`, so the system stores the order once, however many
 //! attempts arrive.
 
-use std::error::Error;
 use std::time::Duration;
 
 use domain::order::NewOrder;
+use http_client::header::RETRY_AFTER;
+use http_client::{Client, Error, Response, StatusCode, Url};
 use rand::RngExt;
-use reqwest::header::RETRY_AFTER;
-use reqwest::{Client, Response, StatusCode, Url};
 use serde::Deserialize;
 use service::Shutdown;
 
@@ -138,7 +137,7 @@ impl OrderSender {
     async fn attempt(&self, order: &NewOrder, key: &str) -> Attempt {
         let sent = self
             .client
-            .post(self.url.clone())
+            .post(&self.url)
             .header("idempotency-key", key)
             .json(order)
             .send()
@@ -146,14 +145,12 @@ impl OrderSender {
         let answer = match sent {
             Ok(answer) => answer,
             Err(error) => {
-                let class = if error.is_connect() {
-                    "connect"
-                } else if error.is_timeout() {
-                    "timeout"
-                } else {
-                    "broken off"
+                let class = match error {
+                    Error::Connect(_) => "connect",
+                    Error::Timeout => "timeout",
+                    _ => "broken off",
                 };
-                self.errors.note(class, &with_causes(&error));
+                self.errors.note(class, &error.to_string());
                 return Attempt::Again {
                     asked: None,
                     limited: false,
@@ -168,7 +165,7 @@ impl OrderSender {
         };
         let asked = retry_after(&answer);
         // The body is always read, because only then can the connection be reused.
-        let text = read(answer).await;
+        let text = answer.beginning(ANSWER_MAX_BYTES).await.unwrap_or_default();
         if let Some(outcome) = accepted {
             let order = serde_json::from_slice::<Order>(&text);
             return Attempt::Done(outcome, order.ok().map(|order| order.id));
@@ -205,18 +202,6 @@ struct Problem {
     detail: String,
 }
 
-/// An answer's body.
-async fn read(mut answer: Response) -> Vec<u8> {
-    let mut text = Vec::new();
-    while text.len() < ANSWER_MAX_BYTES {
-        match answer.chunk().await {
-            Ok(Some(chunk)) => text.extend_from_slice(&chunk),
-            Ok(None) | Err(_) => break,
-        }
-    }
-    text
-}
-
 /// The `detail` of an error answer, otherwise the beginning of its text.
 fn detail(mut text: Vec<u8>) -> String {
     if let Ok(problem) = serde_json::from_slice::<Problem>(&text) {
@@ -224,17 +209,6 @@ fn detail(mut text: Vec<u8>) -> String {
     }
     text.truncate(DETAIL_MAX_BYTES);
     String::from_utf8_lossy(&text).into_owned()
-}
-
-/// An error with its causes. reqwest's own message leaves out the reason, such as "connection refused".
-fn with_causes(error: &reqwest::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text = format!("{text}: {error}");
-        cause = error.source();
-    }
-    text
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use reqwest::Url;
+use http_client::{Client, Options, Url};
 use service::program::Program;
 use service::{Running, Shutdown};
 use tokio::task::JoinSet;
@@ -119,14 +119,11 @@ pub async fn generate(config: &Config, shutdown: Shutdown, pauses: Pauses) -> an
 pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> anyhow::Result<Report> {
     config.validate()?;
     let plan = Plan::new(config)?;
-    let client = reqwest::Client::builder()
-        .connect_timeout(CONNECT_TIMEOUT)
-        .timeout(REQUEST_TIMEOUT)
-        // The load balancer is on the same network. A proxy set in the environment is not meant for it.
-        .no_proxy()
-        .pool_max_idle_per_host(config.concurrency)
-        .build()
-        .context("cannot set up the HTTP client")?;
+    let options = Options {
+        max_idle_connections: config.concurrency,
+        ..Options::new(CONNECT_TIMEOUT, REQUEST_TIMEOUT).with_redirects()
+    };
+    let client = Client::new(&config.credentials()?, options);
     let sender = Arc::new(OrderSender {
         client,
         url: deliveries_url(&config.lb_url)?,

@@ -22,7 +22,7 @@ import uuid
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests"))
 
-from one_process import Checks  # noqa: E402, F401
+from one_process import Checks, wait_for  # noqa: E402, F401
 
 LOG = ROOT / "target" / "test-logs" / "compose-system.log"
 UNHARDENED = LOG.with_name("compose-unhardened.yml")
@@ -105,16 +105,6 @@ def http(method, url, body=None, headers=None):
 def id_of(answer):
     """The id in an answer of `http`; None if it has none."""
     return answer[1].get("id") if isinstance(answer[1], dict) else None
-
-
-def wait_for(condition, limit_sec, every_sec=0.25):
-    """The first true value of `condition()`, or its last value when the time is up."""
-    deadline = time.monotonic() + limit_sec
-    while True:
-        value = condition()
-        if value or time.monotonic() > deadline:
-            return value
-        time.sleep(every_sec)
 
 
 class System:

@@ -2,9 +2,9 @@
 
 use http::HeaderValue;
 use jobs::{Database, DbError};
-use requests::checks::hex;
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
+use text::hex;
 
 use crate::core::attempt::Tried;
 use crate::sending::{Services, away};

@@ -45,7 +45,11 @@ pub struct Config {
     #[arg(long, env = "CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
 
-    /// What browsers may do on behalf of other pages.
+    /// With SECURE=1: kvfront's address, for the keys that are stored there
+    #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
+    pub kv_url: String,
+
+    /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
 
@@ -75,6 +79,10 @@ impl Program for Config {
 
     fn common(&self) -> &CommonArgs {
         &self.common
+    }
+
+    fn door(&self) -> Option<&DoorArgs> {
+        Some(&self.door)
     }
 
     fn listen(&self) -> Option<SocketAddr> {

@@ -170,7 +170,7 @@ async fn ledger_after(fault: Option<Fault>, at: usize, mistake: Mistake) -> (BTr
     let mut services = Shop::default();
     let http = Outbound::new(Rules::default(), None).unwrap();
     let caller = Arc::new(Caller {
-        services: Services::new(db.clone(), http, Arc::default()),
+        services: Services::new(db.clone(), http, &access::Access::default(), Arc::default()),
         engine: Arc::default(),
         callbacks: Arc::new(Callbacks::open(&db).await.unwrap()),
         clock: Clock::system(),

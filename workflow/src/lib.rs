@@ -28,6 +28,7 @@ mod log;
 mod metrics;
 mod openapi;
 mod overview;
+mod own_services;
 mod run;
 mod sending;
 mod services;

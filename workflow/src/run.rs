@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::{Access, KeySource};
 use anyhow::Context;
 use jobs::lanes::Places;
 use jobs::{Clock, Database, Figures, Worker};
 use outbound::tls::client_config;
 use outbound::{Outbound, Rules};
 use requests::{Store, with_own_errors};
-use service::http::{Limits, serve_router, with_common_routes};
+use service::http::{Server, serve_router};
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
@@ -46,6 +47,7 @@ pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running
 }
 
 async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> anyhow::Result<()> {
+    let access = Access::new(Config::NAME, &config.door, KeySource::Required(&config.kv_url))?;
     let configured = Arc::new(config.services()?);
     let http = Outbound::new(Rules::everything(), config.ca_file.as_deref()).context("CA_FILE (--ca-file)")?;
     let db = match &config.database_url {
@@ -55,9 +57,10 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let metrics = Metrics::new(Config::NAME);
     let figures = WorkflowMetrics::new(&metrics);
     let tasks = Tasks::new(shutdown.clone());
+    access.start(&tasks);
     let (clock, wake, engine) = (Clock::system(), Arc::new(Notify::new()), Arc::new(Engine::default()));
 
-    let services = Services::new(db.clone(), http, Arc::clone(&configured));
+    let services = Services::new(db.clone(), http, &access, Arc::clone(&configured));
     let callbacks = Arc::new(Callbacks::open(&db).await?);
     let caller = Caller {
         services: services.clone(),
@@ -93,8 +96,9 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         callbacks,
         has_room,
     });
-    let router = with_common_routes(api::routes().with_state(app), tasks.clone(), metrics, BODY_MAX_BYTES);
-    serve_router(listener, with_own_errors(router), Limits::from(config.door), shutdown).await;
+    let router =
+        Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(api::routes().with_state(app));
+    serve_router(listener, with_own_errors(router), access.limits(), shutdown).await;
     tasks.stop().await;
     Ok(())
 }

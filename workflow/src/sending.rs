@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use access::Access;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use jobs::{Database, DbError};
@@ -14,6 +15,7 @@ use url::Url;
 
 use crate::core::attempt::Tried;
 use crate::core::event::Purpose;
+use crate::own_services::{self, OwnServices};
 use crate::services::{self, Configured, Service};
 
 /// Longest result of a step, in bytes.
@@ -29,6 +31,7 @@ type Known = HashMap<(String, String), (Service, Instant)>;
 pub(crate) struct Services {
     db: Database,
     http: Outbound,
+    own: Option<OwnServices>,
     configured: Arc<Configured>,
     known: Arc<Mutex<Known>>,
 }
@@ -42,10 +45,11 @@ pub(crate) fn away(error: impl Into<Box<dyn std::error::Error>>) -> Tried {
 }
 
 impl Services {
-    pub(crate) fn new(db: Database, http: Outbound, configured: Arc<Configured>) -> Self {
+    pub(crate) fn new(db: Database, http: Outbound, access: &Access, configured: Arc<Configured>) -> Self {
         Self {
             db,
             http,
+            own: OwnServices::new(access),
             configured,
             known: Arc::default(),
         }
@@ -93,7 +97,12 @@ impl Services {
             timeout: sent.timeout,
             reply_max_bytes: RESULT_MAX + 1,
         };
-        self.http.send(request).await.map_err(|error| match error {
+        let is_own = own_services::NAMES.contains(&sent.service) && self.configured.get(sent.service) == Some(&service);
+        let reply = match &self.own {
+            Some(own) if is_own => own.send(sent.service, sent.owner, request).await,
+            _ => self.http.send(request).await,
+        };
+        reply.map_err(|error| match error {
             SendError::Unusable(error) => Tried::Refused(error),
             SendError::NoConnection(error) => away(error),
             SendError::NoAnswer(error) => Tried::Unclear(error),

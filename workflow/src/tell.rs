@@ -45,7 +45,7 @@ impl Opened {
                 id: &id,
                 kind: TELL,
                 body: &body,
-                lane: TELL,
+                lane: &format!("{TELL}/{}", self.owner),
                 priority: Priority::Low,
                 due_at: now,
                 expires_at: now + PATIENCE_MS,

@@ -7,7 +7,7 @@ use requests::checks::{show_time, time};
 use requests::stored::json;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use service::auth::Role;
+use service::auth::Right;
 
 use crate::core::document::{Definition, Kind};
 use crate::core::event::Event;
@@ -58,12 +58,12 @@ pub(crate) fn decider(
     owner: &str,
     id: &str,
     name: &str,
-) -> Result<Role, Refusal> {
+) -> Result<Right, Refusal> {
     let (_, hash) = find(tx, owner, id)?;
     let definition = engine.definition(tx, &hash)?;
     Ok(match &definition.steps[step(&definition, name)?].kind {
-        Kind::Person { role, .. } => *role,
-        _ => Role::Operator,
+        Kind::Person { right, .. } => *right,
+        _ => Right::Operate,
     })
 }
 

@@ -3,7 +3,7 @@
 //! | found | repair |
 //! |---|---|
 //! | a drone is busy with a delivery that has ended, is absent or belongs to another drone | free the drone |
-//! | a drone is busy with a delivery that still waits | give it the delivery |
+//! | a drone is busy with a delivery that still waits | give it the delivery; with `SECURE=1` free the drone, which may have written that itself |
 //! | a delivery's drone does not hold it, before the pick-up | the delivery waits again |
 //! | the same with the parcel on board | the drone resumes it once its battery reaches the destination |
 //!
@@ -34,6 +34,16 @@ pub(super) struct Suspect {
     drone_id: String,
     /// `None`: the drone's record contradicts itself.
     delivery_id: Option<String>,
+}
+
+impl Suspect {
+    /// `None` also for an id that no key can have. A drone may write anything, and one bad key would fail the whole batch.
+    fn delivery_key(&self) -> Option<String> {
+        self.delivery_id
+            .as_deref()
+            .map(keys::delivery)
+            .filter(|key| kv_api::check_key(key).is_ok())
+    }
 }
 
 /// What settles a contradiction.
@@ -68,7 +78,9 @@ pub(super) fn repair(
         .is_some_and(|delivery| delivery.status.has_drone() && delivery.drone_id.as_deref() == Some(&suspect.drone_id));
     match (drone_holds, names_drone, delivery) {
         (true, true, _) | (false, false, _) => Repair::None,
-        (true, false, Some(delivery)) if delivery.status == DeliveryStatus::Pending => Repair::Assign,
+        (true, false, Some(delivery)) if delivery.status == DeliveryStatus::Pending && rules.trusts_drones => {
+            Repair::Assign
+        }
         (true, false, _) => Repair::Drone(
             Change::Release {
                 delivery_id: delivery_id.clone(),
@@ -174,10 +186,7 @@ impl Engine {
         for suspect in &ripe {
             ops.push(op::get(keys::drone(&suspect.drone_id)));
             // A suspect without a delivery reads its drone twice, which keeps the answers in pairs.
-            let second = suspect
-                .delivery_id
-                .as_ref()
-                .map_or_else(|| keys::drone(&suspect.drone_id), |id| keys::delivery(id));
+            let second = suspect.delivery_key().unwrap_or_else(|| keys::drone(&suspect.drone_id));
             ops.push(op::get(second));
         }
         let mut results = self.batch(ops).await?.into_iter();
@@ -192,7 +201,7 @@ impl Engine {
             };
             let drone = drone.and_then(|found| parse::<Drone>(found).ok());
             let delivery = delivery
-                .filter(|_| suspect.delivery_id.is_some())
+                .filter(|_| suspect.delivery_key().is_some())
                 .and_then(|found| parse::<Delivery>(found).ok());
             let repair = repair(
                 drone.as_ref().map(|stored| &stored.record),

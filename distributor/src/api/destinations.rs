@@ -8,13 +8,14 @@ use http::StatusCode;
 use requests::checks::{date, show_time};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::auth::{Principal, Role};
+use service::auth::Principal;
 use service::http::{ApiError, Json, Path, Query, detached};
 
 use super::{Answer, App};
 use crate::channels::Protocol;
 use crate::destination::{self, Destination, DestinationStatus, Registration};
 use crate::distribution::{self, NewDistribution, PriorityName, Receiver};
+use crate::quota;
 
 /// The query of `GET /destinations/list`.
 #[derive(Debug, Deserialize)]
@@ -64,13 +65,15 @@ pub(super) async fn register(
     principal: Principal,
     Json(registration): Json<Registration>,
 ) -> Result<Response, ApiError> {
-    principal.need(Role::Customer)?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let destination = registration.into_destination(&app.channels, &vault, now)?;
     let answer = with_secret(&destination);
     detached(async move {
         app.store
-            .write(move |tx| destination.store("register", tx, &vault, &principal.tenant, now))
+            .write(move |tx| {
+                destination.store("register", tx, &vault, &principal.tenant, now)?;
+                quota::check(tx, "destinations", &principal.tenant)
+            })
             .await?;
         app.look_for_subscribers().await
     })
@@ -84,13 +87,15 @@ pub(super) async fn update(
     Path(id): Path<String>,
     Json(change): Json<Registration>,
 ) -> Answer {
-    principal.need(Role::Customer)?;
     let (vault, channels, now) = (Arc::clone(&app.vault), app.channels.clone(), app.clock.now());
     let changed = detached(async move {
         let changed = app
             .store
             .write(move |tx| {
                 let old = destination::owned(tx, &vault, &principal.tenant, &id)?;
+                if !principal.is_open() {
+                    change.check_move(&old.configuration)?;
+                }
                 let changed = change.clone().applied_to(old, &channels, now)?;
                 changed.store("update", tx, &vault, &principal.tenant, now)?;
                 jobs::queue::resume(tx, &changed.id, now)?;
@@ -124,7 +129,6 @@ pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal, Quer
 }
 
 pub(super) async fn rotate_secret(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
-    principal.need(Role::Customer)?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let secret = vault
         .new_webhook_secret()
@@ -154,7 +158,6 @@ pub(super) async fn replay(
     Path(id): Path<String>,
     Json(period): Json<Period>,
 ) -> Answer {
-    principal.need(Role::Customer)?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let date = |field: &str, text: &str| date(field, text).map_err(ApiError::from);
     let to = period.to.map_or(Ok(i64::MAX), |to| date("to", &to))?;
@@ -171,7 +174,7 @@ pub(super) async fn replay(
 
 /// Sends a distribution of the type `test` to this destination alone.
 pub(super) async fn test(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
-    principal.need(Role::Customer)?;
+    app.need_room()?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let sent = app
         .store

@@ -8,7 +8,7 @@ use http::{HeaderMap, StatusCode};
 use requests::Refusal;
 use requests::checks::take_key;
 use serde_json::json;
-use service::auth::{Principal, Role};
+use service::auth::Principal;
 use service::http::{ApiError, Json, Path, Query, detached};
 use uuid::Uuid;
 
@@ -28,20 +28,34 @@ pub(super) async fn submit(
     headers: HeaderMap,
     Json(mut submission): Json<Submission>,
 ) -> Result<Response, ApiError> {
-    principal.need(Role::Operator)?;
     app.need_room()?;
     take_key(&headers, &mut submission.options.idempotency_key)?;
     // If the database does not answer, the transaction runs again, and has to find what it did before.
     let key = &mut submission.options.idempotency_key;
     key.get_or_insert_with(|| Uuid::now_v7().to_string());
     submission.check(&app.channels)?;
-    let (vault, now, owner) = (Arc::clone(&app.vault), app.clock.now(), principal.tenant);
+    check_tenant_id(&principal, &submission)?;
+    let (vault, now, owner) = (Arc::clone(&app.vault), app.clock.now(), principal.tenant.clone());
     let hash = submission.hash();
     let accepted = app
         .store
         .write(move |tx| submission.submit(&hash, tx, &vault, &owner, now))
         .await?;
     Ok(answer(&accepted))
+}
+
+/// In an open installation `tenant_id` is only a label. Otherwise it must be the sender's.
+fn check_tenant_id(principal: &Principal, submission: &Submission) -> Result<(), ApiError> {
+    match &submission.tenant_id {
+        Some(named) if !principal.is_open() && *named != principal.tenant => {
+            let detail = format!(
+                "tenant_id: got {named:?}; expected the key's tenant, {:?}",
+                principal.tenant
+            );
+            Err(ApiError::new(StatusCode::FORBIDDEN, detail).with("field", "tenant_id"))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn accepted_status(is_new: bool) -> StatusCode {
@@ -66,11 +80,13 @@ pub(super) async fn submit_batch(
     headers: HeaderMap,
     Json(mut batch): Json<Batch>,
 ) -> Result<Response, ApiError> {
-    principal.need(Role::Operator)?;
     app.need_room()?;
     take_key(&headers, &mut batch.options.idempotency_key)?;
     batch.check(&app.channels)?;
-    let (vault, now, owner) = (Arc::clone(&app.vault), app.clock.now(), principal.tenant);
+    for submission in &batch.distributions {
+        check_tenant_id(&principal, submission)?;
+    }
+    let (vault, now, owner) = (Arc::clone(&app.vault), app.clock.now(), principal.tenant.clone());
     let (id, hash) = (Uuid::now_v7().to_string(), batch.hash());
     let accepted = app
         .store
@@ -123,7 +139,6 @@ pub(super) async fn audit(State(app): State<Arc<App>>, principal: Principal, Que
 }
 
 pub(super) async fn cancel(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
-    principal.need(Role::Operator)?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let cancelled = app
         .store
@@ -133,7 +148,6 @@ pub(super) async fn cancel(State(app): State<Arc<App>>, principal: Principal, Pa
 }
 
 pub(super) async fn replay(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
-    principal.need(Role::Operator)?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let replayed = app
         .store
@@ -161,7 +175,6 @@ pub(super) async fn change_rule(
 }
 
 async fn store_rule(app: Arc<App>, principal: Principal, rule: Rule, is_new: bool) -> Result<Json<Rule>, ApiError> {
-    principal.need(Role::Operator)?;
     let (now, stored) = (app.clock.now(), rule.clone());
     detached(async move {
         app.store
@@ -188,7 +201,6 @@ pub(super) async fn stats(State(app): State<Arc<App>>, principal: Principal, Que
 
 /// Hands over what is stored about a person.
 pub(super) async fn export(State(app): State<Arc<App>>, principal: Principal, Json(person): Json<Person>) -> Answer {
-    principal.need(Role::Admin)?;
     app.store
         .read(move |tx| privacy::export(tx, &principal.tenant, &person))
         .await
@@ -197,7 +209,6 @@ pub(super) async fn export(State(app): State<Arc<App>>, principal: Principal, Js
 
 /// Deletes what is stored about a person.
 pub(super) async fn erase(State(app): State<Arc<App>>, principal: Principal, Json(person): Json<Person>) -> Answer {
-    principal.need(Role::Admin)?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let erased = detached(async move {
         let mut erased = 0;

@@ -6,7 +6,8 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use jobs::queue;
-use serde_json::{Value, json};
+use serde_json::json;
+use service::auth::Principal;
 use service::http::{Json, readiness};
 use tokio::time::timeout;
 
@@ -15,14 +16,9 @@ use super::App;
 /// How long the database may take to count. Monitors give up after a few seconds.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether the process answers.
-pub(super) async fn live() -> Json<Value> {
-    Json(json!({ "status": "ok" }))
-}
-
 /// Whether it can do its work.
-pub(super) async fn ready(State(app): State<Arc<App>>) -> Response {
-    readiness(app.tasks.clone()).await
+pub(super) async fn ready(State(app): State<Arc<App>>, principal: Principal) -> Response {
+    readiness(app.tasks.clone(), principal).await
 }
 
 /// The same, and how much work there is.

@@ -9,13 +9,12 @@ mod stream;
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::middleware::from_fn_with_state;
-use axum::routing::{get, post, put};
 use jobs::Clock;
 use requests::{Refusal, Store};
 use service::Tasks;
-use service::http::{ApiError, Json, rendered};
+use service::auth::Right;
+use service::http::{ApiError, Json, Routes, rendered};
 use service::metrics::Metrics;
 use tokio::sync::watch;
 
@@ -43,50 +42,60 @@ pub(crate) struct App {
 
 type Answer = Result<Json<serde_json::Value>, ApiError>;
 
-pub(crate) fn routes(metrics: Metrics) -> Router<Arc<App>> {
-    let api = Router::new()
-        .route("/distribution/submit", post(distributions::submit))
-        .route("/distribution/bulk-submit", post(distributions::submit_batch))
-        .route("/distribution/batch/{id}/status", get(distributions::batch_status))
-        .route("/distribution/list", get(distributions::list))
-        .route("/distribution/audit", get(distributions::audit))
-        .route(
-            "/distribution/rules",
-            get(distributions::list_rules)
-                .post(distributions::add_rule)
-                .put(distributions::change_rule),
+pub(crate) fn routes(metrics: Metrics) -> Routes<Arc<App>> {
+    let api = Routes::new()
+        .post("/distribution/submit", Right::Operate, distributions::submit)
+        .post("/distribution/bulk-submit", Right::Operate, distributions::submit_batch)
+        .get(
+            "/distribution/batch/{id}/status",
+            Right::ReadOwn,
+            distributions::batch_status,
         )
-        .route("/distribution/stats", get(distributions::stats))
-        .route("/distribution/export", post(distributions::export))
-        .route("/distribution/erase", post(distributions::erase))
-        .route("/distribution/{id}/status", get(distributions::status))
-        .route("/distribution/{id}/attempts", get(distributions::attempts))
-        .route("/distribution/{id}/cancel", post(distributions::cancel))
-        .route("/distribution/{id}/replay", post(distributions::replay))
-        .route("/destinations/register", post(destinations::register))
-        .route("/destinations/list", get(destinations::list))
-        .route("/destinations/{id}", put(destinations::update))
-        .route("/destinations/{id}/rotate-secret", post(destinations::rotate_secret))
-        .route("/destinations/{id}/replay", post(destinations::replay))
-        .route("/destinations/{id}/test", post(destinations::test))
-        .route("/reporting/subscribe", post(reporting::subscribe))
-        .route(
+        .get("/distribution/list", Right::ReadOwn, distributions::list)
+        .get("/distribution/audit", Right::ReadOwn, distributions::audit)
+        .get("/distribution/rules", Right::ReadOwn, distributions::list_rules)
+        .post("/distribution/rules", Right::Operate, distributions::add_rule)
+        .put("/distribution/rules", Right::Operate, distributions::change_rule)
+        .get("/distribution/stats", Right::ReadOwn, distributions::stats)
+        .post("/distribution/export", Right::Admin, distributions::export)
+        .post("/distribution/erase", Right::Admin, distributions::erase)
+        .get("/distribution/{id}/status", Right::ReadOwn, distributions::status)
+        .get("/distribution/{id}/attempts", Right::ReadOwn, distributions::attempts)
+        .post("/distribution/{id}/cancel", Right::Operate, distributions::cancel)
+        .post("/distribution/{id}/replay", Right::Operate, distributions::replay)
+        .post("/destinations/register", Right::ChangeOwn, destinations::register)
+        .get("/destinations/list", Right::ReadOwn, destinations::list)
+        .put("/destinations/{id}", Right::ChangeOwn, destinations::update)
+        .post(
+            "/destinations/{id}/rotate-secret",
+            Right::ChangeOwn,
+            destinations::rotate_secret,
+        )
+        .post("/destinations/{id}/replay", Right::ChangeOwn, destinations::replay)
+        .post("/destinations/{id}/test", Right::ChangeOwn, destinations::test)
+        .post("/reporting/subscribe", Right::ChangeOwn, reporting::subscribe)
+        .get(
             "/reporting/subscriptions/{subscriber_id}",
-            get(reporting::subscriptions),
+            Right::ReadOwn,
+            reporting::subscriptions,
         )
-        .route("/reporting/deliver", post(reporting::deliver))
-        .route("/reporting/delivery/{id}/status", get(reporting::delivery_status))
-        .route("/reporting/stream", get(stream::stream))
-        .layer(from_fn_with_state(Arc::default(), limits::limit))
-        .route("/metrics", get(move || rendered(metrics.clone())));
+        .post("/reporting/deliver", Right::ChangeOwn, reporting::deliver)
+        .get(
+            "/reporting/delivery/{id}/status",
+            Right::ReadOwn,
+            reporting::delivery_status,
+        )
+        .get("/reporting/stream", Right::ReadOwn, stream::stream)
+        .layered(|router| router.layer(from_fn_with_state(Arc::default(), limits::limit)))
+        .get("/metrics", Right::Metrics, move || rendered(metrics.clone()));
     // lb forwards what is below /api/v1. Platforms ask the program itself.
-    let both = Router::new()
-        .route("/health/live", get(health::live))
-        .route("/health/ready", get(health::ready))
-        .route("/health/detailed", get(health::detailed))
-        .route("/openapi.json", get(openapi));
-    Router::new()
-        .route("/health", get(health::live))
+    let both = Routes::new()
+        .get("/health/live", Right::Public, service::http::health)
+        .get("/health/ready", Right::Public, health::ready)
+        .get("/health/detailed", Right::Metrics, health::detailed)
+        .get("/openapi.json", Right::Public, openapi);
+    Routes::new()
+        .get("/health", Right::Public, service::http::health)
         .nest("/api/v1", api.merge(both.clone()))
         .merge(both)
 }

@@ -8,7 +8,7 @@ use http::StatusCode;
 use jobs::DbError;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::auth::{Principal, Role};
+use service::auth::Principal;
 use service::http::{ApiError, Json, Path, detached};
 use uuid::Uuid;
 
@@ -29,7 +29,6 @@ pub(super) async fn subscribe(
     principal: Principal,
     Json(subscription): Json<Subscription>,
 ) -> Result<Response, ApiError> {
-    principal.need(Role::Customer)?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     subscription.check(&app.channels, now)?;
     let answer = subscription.clone();
@@ -64,7 +63,6 @@ pub(super) async fn deliver(
     principal: Principal,
     Json(demand): Json<Demand>,
 ) -> Result<Response, ApiError> {
-    principal.need(Role::Customer)?;
     app.need_room()?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let subscription = app

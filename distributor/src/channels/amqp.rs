@@ -7,6 +7,7 @@ use bus::{Letter, PublishError, Rabbit};
 use http::StatusCode;
 use outbound::{Reply, SendError};
 use service::Shutdown;
+use service::auth::SecurityArgs;
 
 use super::Message;
 
@@ -19,8 +20,8 @@ impl Broker {
     ///
     /// # Errors
     /// The URL cannot be used.
-    pub(crate) fn new(url: &str, shutdown: &Shutdown) -> anyhow::Result<Self> {
-        let rabbit = Rabbit::connect(url, shutdown.token()).context("AMQP_URL (--amqp-url)")?;
+    pub(crate) fn new(url: &str, security: &SecurityArgs, shutdown: &Shutdown) -> anyhow::Result<Self> {
+        let rabbit = Rabbit::connect_secured(url, security, &shutdown.token()).context("AMQP_URL (--amqp-url)")?;
         Ok(Self(rabbit))
     }
 

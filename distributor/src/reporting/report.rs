@@ -13,6 +13,7 @@ use requests::Refusal;
 use requests::checks::{date, show_time};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use service::auth::{DEFAULT_TENANT, belongs_to};
 use slo::Spec;
 use tokio::sync::Semaphore;
 
@@ -131,9 +132,11 @@ impl Source {
             .iter()
             .all(|kind| matches!(kind, ReportType::Compliance | ReportType::Generated))
         {
-            self.count(&mut tally, period.start - look_back_ms..period.end).await?;
+            self.count(&mut tally, owner, period.start - look_back_ms..period.end)
+                .await?;
         }
-        let drones = if has(&[ReportType::Performance, ReportType::Risk]) {
+        // The fleet is not the business of other tenants.
+        let drones = if owner == DEFAULT_TENANT && has(&[ReportType::Performance, ReportType::Risk]) {
             let drones = self.kv.scan_all::<Drone>(DRONE_PREFIX, DRONES_MAX).await?;
             drones.into_good().map(|item| item.value).collect()
         } else {
@@ -168,8 +171,8 @@ impl Source {
         Ok(reports)
     }
 
-    /// Counts the orders that were placed between two times.
-    async fn count(&self, tally: &mut Tally<'_>, placed: Range<i64>) -> anyhow::Result<()> {
+    /// Counts a tenant's orders that were placed between two times.
+    async fn count(&self, tally: &mut Tally<'_>, owner: &str, placed: Range<i64>) -> anyhow::Result<()> {
         let end = key_of_time(placed.end);
         let mut after = Some(key_of_time(placed.start));
         while let Some(from) = after.take() {
@@ -178,7 +181,10 @@ impl Source {
                 .scan::<Box<RawValue>>(DELIVERY_PREFIX, Some(&from), PAGE, false)
                 .await?;
             after.clone_from(&page.next);
-            for order in page.into_good().filter(|item| item.key < end) {
+            for order in page
+                .into_good()
+                .filter(|item| item.key < end && belongs_to(item.value.get(), owner))
+            {
                 tally.add(order.value.get());
             }
             after = after.filter(|next| *next < end && tally.has_room());

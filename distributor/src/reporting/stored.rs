@@ -72,6 +72,9 @@ impl Subscription {
             ],
         )?;
         let id: String = rows.first().map_or(Ok(new_id.clone()), |row| row.get(0))?;
+        if id == new_id {
+            crate::quota::check(tx, "report_subscriptions", owner)?;
+        }
         let details = json!({ "subscription_id": self.subscription_id });
         audit::note(tx, owner, "subscribe", ("subscription", &id), &details, now)?;
         match due::first(self, now)? {

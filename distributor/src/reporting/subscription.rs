@@ -12,7 +12,7 @@ use super::report::ReportType;
 use super::schedule::Schedule;
 use crate::audience::Subscriber;
 use crate::channels::{Channels, Format, Protocol};
-use crate::destination::{Configuration, TEXT_MAX};
+use crate::destination::{Configuration, TEXT_MAX, server_of};
 use crate::distribution::{Receiver, unregistered};
 use crate::filter::{Filter, Filters};
 use crate::submission;
@@ -255,7 +255,7 @@ impl Subscription {
     pub(super) fn masked(mut self) -> Self {
         for address in self.delivery_preferences.notification_settings.values_mut() {
             if address.contains("://") {
-                *address = address.split('/').take(3).chain([MASK]).collect::<Vec<_>>().join("/");
+                *address = format!("{}/{MASK}", server_of(address));
             }
         }
         self

@@ -59,7 +59,11 @@ fn rows(page: &str) -> Vec<Row> {
                     variable: variable.replace('`', ""),
                     flag: flag.replace('`', ""),
                     default: cell("default").unwrap().to_owned(),
-                    programs: names(cell("programs").unwrap_or(heading)),
+                    programs: cell("programs")
+                        .unwrap_or(heading)
+                        .split(", ")
+                        .flat_map(names)
+                        .collect(),
                 });
             }
             _ => {}
@@ -68,7 +72,7 @@ fn rows(page: &str) -> Vec<Row> {
     rows
 }
 
-/// The programs named in a cell.
+/// The programs that a word in a cell stands for.
 fn names(cell: &str) -> Vec<String> {
     let all = programs().into_iter().map(|(name, _)| name.to_owned());
     match cell {
@@ -76,7 +80,7 @@ fn names(cell: &str) -> Vec<String> {
         "servers" => all
             .filter(|name| name != "dronedispatch" && name != "ordergen")
             .collect(),
-        _ => cell.split(", ").map(|name| name.replace('`', "")).collect(),
+        _ => vec![cell.replace('`', "")],
     }
 }
 
@@ -154,8 +158,11 @@ fn commands_have_their_flags() {
         let (flags, tables) = (flags(command), section.lines().filter(|line| line.starts_with("| `-")));
         for arg in &flags {
             let marked = format!("`{}`", flag(arg));
+            // Flags that many commands have stand once, before the first section.
+            let common = COMMANDS.lines().take_while(|line| !line.starts_with("## "));
             let is_there = tables
                 .clone()
+                .chain(common)
                 .any(|line| line.contains(&marked) && has_default(line, arg));
             assert!(is_there, "{name} {marked} is not there with its default");
         }

@@ -55,14 +55,14 @@ fn a_service_in_one_process_is_not_told_of_flags_that_are_not_there() {
 
 #[test]
 fn no_password_is_shown() {
-    let url = "amqp://drone:secret@rabbitmq";
-    let (help, ..) = run(program(&["--help"]).env("RABBIT_URL", url).env("RABBIT_PASS", "secret"));
-    assert!(help.contains("RABBIT_PASS_FILE") && !help.contains("secret"), "{help}");
+    let url = "amqp://drone:s3cr3t@rabbitmq";
+    let (help, ..) = run(program(&["--help"]).env("RABBIT_URL", url).env("RABBIT_PASS", "s3cr3t"));
+    assert!(help.contains("RABBIT_PASS_FILE") && !help.contains("s3cr3t"), "{help}");
     let (_, error, code) = run(&mut program(&["up", url]));
-    assert!(code == Some(2) && !error.contains("secret"), "{error}");
-    let (said, ..) = run(program(&["top", "--once"]).env("LB_URL", "http://u:secret@127.0.0.1:1"));
+    assert!(code == Some(2) && !error.contains("s3cr3t"), "{error}");
+    let (said, ..) = run(program(&["top", "--once"]).env("LB_URL", "http://u:s3cr3t@127.0.0.1:1"));
     assert!(
-        said.contains("http://u:***@127.0.0.1:1") && !said.contains("secret"),
+        said.contains("http://u:***@127.0.0.1:1") && !said.contains("s3cr3t"),
         "{said}"
     );
 }

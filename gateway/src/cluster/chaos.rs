@@ -15,7 +15,7 @@ pub(crate) const HEADER: &str = "x-chaos";
 /// `GET /chaos`: the services that can be broken, and their state.
 pub(super) async fn list(State(Shared { view, .. }): State<Shared>) -> Result<Response, ApiError> {
     let url = view.chaos_url.as_ref().ok_or_else(off)?;
-    let answer = view.fetcher.get(&format!("{url}/chaos")).await;
+    let answer = view.foreign.get(&format!("{url}/chaos")).await;
     answer
         .map(|answer| json_answer(answer.status, answer.body))
         .map_err(ApiError::unavailable)
@@ -38,7 +38,7 @@ pub(super) async fn act(
             "names of services and actions consist of letters, digits, `_` and `-`",
         ));
     }
-    let answer = view.fetcher.post(&format!("{url}/chaos/{service}/{action}")).await;
+    let answer = view.foreign.post(&format!("{url}/chaos/{service}/{action}")).await;
     answer
         .map(|answer| json_answer(answer.status, answer.body))
         .map_err(ApiError::unavailable)

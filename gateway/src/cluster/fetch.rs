@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use anyhow::Context;
 use axum::body::Bytes;
 use http::StatusCode;
-use reqwest::{Client, RequestBuilder};
+use http_client::{Client, Credentials, Error, Options, Request};
 
 /// Longest wait for an answer, its body included.
 const FETCH_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -39,16 +38,13 @@ impl Answer {
 }
 
 impl Fetcher {
-    pub(super) fn new() -> anyhow::Result<Self> {
-        let client = Client::builder()
-            // These services are internal, so a proxy from the environment does not apply.
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(FETCH_TIMEOUT)
-            .build()
-            .context("the HTTP client of the cluster view cannot be built")?;
-        Ok(Self(client))
+    /// `is_foreign`: for servers that get neither our key nor TLS at an `http://` address.
+    pub(super) fn new(credentials: &Credentials, is_foreign: bool) -> Self {
+        let options = Options {
+            is_foreign,
+            ..Options::new(CONNECT_TIMEOUT, FETCH_TIMEOUT)
+        };
+        Self(Client::new(credentials, options))
     }
 
     /// # Errors
@@ -62,26 +58,24 @@ impl Fetcher {
         self.send(url, self.0.post(url)).await
     }
 
-    async fn send(&self, url: &str, request: RequestBuilder) -> Result<Answer, String> {
+    async fn send(&self, url: &str, request: Request<'_>) -> Result<Answer, String> {
         let from = host_of(url);
-        let failed = |error: &reqwest::Error| {
+        let failed = |error: Error| {
             let what = match error {
-                error if error.is_timeout() => "did not answer in time",
-                error if error.is_connect() => "cannot be reached",
+                Error::Timeout => "did not answer in time",
+                Error::Connect(_) => "cannot be reached",
                 _ => "broke off",
             };
             format!("{from} {what}")
         };
-        let mut answer = request.send().await.map_err(|error| failed(&error))?;
-        let mut body = Vec::new();
-        while let Some(chunk) = answer.chunk().await.map_err(|error| failed(&error))? {
-            if body.len() + chunk.len() > ANSWER_MAX_BYTES {
-                return Err(format!("{from} answered more than {ANSWER_MAX_BYTES} bytes"));
-            }
-            body.extend_from_slice(&chunk);
+        let answer = request.send().await.map_err(failed)?;
+        let status = answer.status();
+        let body = answer.beginning(ANSWER_MAX_BYTES + 1).await.map_err(failed)?;
+        if body.len() > ANSWER_MAX_BYTES {
+            return Err(format!("{from} answered more than {ANSWER_MAX_BYTES} bytes"));
         }
         Ok(Answer {
-            status: answer.status(),
+            status,
             body: body.into(),
             from,
         })

@@ -17,14 +17,14 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
-use axum::{Router, routing::post};
 use domain::keys;
 use http::header::CONTENT_TYPE;
 use http::{StatusCode, Uri};
+use http_client::Credentials;
 use kv_api::RawValue;
 use serde::Serialize;
-use service::http::ApiError;
+use service::auth::Right;
+use service::http::{ApiError, Routes};
 use tokio::sync::Semaphore;
 
 use self::fetch::{Answer, Fetcher};
@@ -49,6 +49,8 @@ pub(crate) const KEYS_PATH: &str = "/cluster/keys/";
 #[derive(Debug)]
 pub(crate) struct ClusterView {
     fetcher: Fetcher,
+    /// For RabbitMQ and the switches of `CHAOS`, which have passwords of their own.
+    foreign: Fetcher,
     kv_urls: Vec<String>,
     /// Index of the kvfront that answered last.
     kv_preferred: AtomicUsize,
@@ -92,15 +94,13 @@ struct Status {
 
 impl ClusterView {
     /// Reads the addresses from the settings and sends nothing yet.
-    ///
-    /// # Errors
-    /// The HTTP client cannot be built.
-    pub(crate) fn new(config: &Config) -> anyhow::Result<Self> {
+    pub(crate) fn new(config: &Config, credentials: &Credentials) -> Self {
         let trimmed = |url: &str| url.trim().trim_end_matches('/').to_owned();
         let optional = |url: &Option<String>| url.as_deref().map(trimmed).filter(|url| !url.is_empty());
         let kv_urls = config.kv_url.split(',').map(trimmed).filter(|url| !url.is_empty());
-        Ok(Self {
-            fetcher: Fetcher::new()?,
+        Self {
+            fetcher: Fetcher::new(credentials, false),
+            foreign: Fetcher::new(credentials, true),
             kv_urls: kv_urls.collect(),
             kv_preferred: AtomicUsize::new(0),
             lb_url: optional(&config.lb_status_url),
@@ -109,7 +109,7 @@ impl ClusterView {
             status: Coalesced::new(STATUS_INTERVAL),
             ring: Coalesced::new(RING_INTERVAL),
             journeys: Semaphore::new(JOURNEYS_MAX),
-        })
+        }
     }
 
     /// Asks the kvfronts, one after the other until one answers.
@@ -146,7 +146,7 @@ impl ClusterView {
 
     async fn rabbit_queues(&self) -> Option<Result<Vec<rabbit::Queue>, String>> {
         let url = format!("{}{}", self.rabbit_url.as_ref()?, rabbit::PATH);
-        let answer = self.fetcher.get(&url).await;
+        let answer = self.foreign.get(&url).await;
         Some(answer.and_then(Answer::success).and_then(|body| rabbit::queues(&body)))
     }
 
@@ -172,26 +172,26 @@ struct Shared {
 }
 
 /// The routes of the cluster view; those that break things answer 404 without `CHAOS_URL`.
-pub(crate) fn routes(view: ClusterView, clock: Clock) -> Router {
+pub(crate) fn routes(view: ClusterView, clock: Clock) -> Routes {
     let view = Arc::new(view);
-    Router::new()
-        .route("/cluster", get(status))
-        .route("/cluster/ring", get(ring))
-        .route(&format!("{KEYS_PATH}{{*key}}"), get(journey))
+    Routes::new()
+        .get("/cluster", Right::View, status)
+        .get("/cluster/ring", Right::View, ring)
+        .get(&format!("{KEYS_PATH}{{*key}}"), Right::View, journey)
         .merge(switches())
         .with_state(Shared { view, clock })
 }
 
 /// Only the routes that break things.
-pub(crate) fn only_switches(view: ClusterView, clock: Clock) -> Router {
+pub(crate) fn only_switches(view: ClusterView, clock: Clock) -> Routes {
     let view = Arc::new(view);
     switches().with_state(Shared { view, clock })
 }
 
-fn switches() -> Router<Shared> {
-    Router::new()
-        .route("/chaos", get(chaos::list))
-        .route("/chaos/{service}/{action}", post(chaos::act))
+fn switches() -> Routes<Shared> {
+    Routes::new()
+        .get("/chaos", Right::View, chaos::list)
+        .post("/chaos/{service}/{action}", Right::Operate, chaos::act)
 }
 
 async fn status(State(Shared { view, clock }): State<Shared>) -> Result<Response, ApiError> {

@@ -1,7 +1,9 @@
 //! Writes events as text: Server-Sent Events (WHATWG HTML, §9.2).
 
 use bytes::Bytes;
-use serde::Serialize;
+use kv_api::RawValue;
+use serde::{Deserialize, Serialize};
+use service::auth::belongs_to;
 
 use super::mirror::{Changes, Mirror};
 
@@ -60,6 +62,46 @@ pub(super) fn snapshot(mirror: &Mirror, at: f64, id: &str) -> Bytes {
         cluster: mirror.cluster(),
     };
     event(&mut out, "snapshot", &json(&body), id);
+    Bytes::from(out)
+}
+
+/// The orders in an event of either kind.
+#[derive(Deserialize)]
+struct Orders<'a> {
+    at: f64,
+    #[serde(borrow, alias = "deliveries")]
+    items: Vec<&'a RawValue>,
+}
+
+/// A frame without the fleet, the cluster, and the orders of other tenants.
+pub(super) fn of_tenant(frame: &[u8], tenant: &str) -> Bytes {
+    let mut out = Vec::new();
+    for text in String::from_utf8_lossy(frame).split_terminator("\n\n") {
+        let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+        let (Some(kind), Some(data), Some(id)) = (field("event: "), field("data: "), field("id: ")) else {
+            return SIGN_OF_LIFE;
+        };
+        let orders = matches!(kind, "snapshot" | "deliveries").then(|| serde_json::from_str(data).ok());
+        let Orders { at, mut items } = orders.flatten().unwrap_or(Orders {
+            at: 0.0,
+            items: Vec::new(),
+        });
+        items.retain(|order| belongs_to(order.get(), tenant));
+        if kind == "snapshot" {
+            let snapshot = SnapshotEvent {
+                at,
+                drones: [(); 0],
+                deliveries: items,
+                cluster: (),
+            };
+            event(&mut out, kind, &json(&snapshot), id);
+        } else if items.is_empty() {
+            // Clients see no event, but continue from here after a break.
+            out.extend_from_slice(format!("id: {id}\n\n").as_bytes());
+        } else {
+            event(&mut out, kind, &json(&ChangesEvent { at, items: &items }), id);
+        }
+    }
     Bytes::from(out)
 }
 

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use http::HeaderMap;
 use serde::Deserialize;
 use service::http::{ApiError, event_stream};
 use tokio::sync::watch;
 
-use super::{Batch, CLOSED, Feed};
+use super::{Batch, CLOSED, Feed, frame};
 use crate::clock::Clock;
 
 /// The header with which clients of event streams reconnect.
@@ -35,7 +36,7 @@ struct Viewer {
     waiting: VecDeque<Bytes>,
 }
 
-/// `GET /events`.
+/// `GET /events`: everything, or only the orders of one tenant.
 ///
 /// # Errors
 /// 503 with too many viewers, and until drones and deliveries have been read for the first time.
@@ -44,6 +45,7 @@ pub(crate) fn events(
     clock: Clock,
     headers: &HeaderMap,
     query: &EventsQuery,
+    tenant: Option<String>,
 ) -> Result<Response, ApiError> {
     // A reconnecting client repeats its URL, so the header is newer than the query.
     let last = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
@@ -52,7 +54,10 @@ pub(crate) fn events(
         let frame = viewer.next().await?;
         Some((frame, viewer))
     });
-    Ok(event_stream(frames))
+    Ok(match tenant {
+        None => event_stream(frames),
+        Some(tenant) => event_stream(frames.map(move |whole| frame::of_tenant(&whole, &tenant))),
+    })
 }
 
 impl Viewer {

@@ -24,9 +24,11 @@ pub(crate) async fn openapi() -> Response {
 mod tests {
     use std::path::Path;
 
+    use access::Access;
+    use access::openapi::{TAG, with_paths, with_schemas};
+    use service::http::Server;
     use service::http::openapi::testing::{check, described, served};
     use service::http::openapi::{About, Document};
-    use service::http::with_common_routes;
     use service::metrics::Metrics;
     use service::{Shutdown, Tasks, settings};
 
@@ -51,10 +53,11 @@ mod tests {
                 ("fleet", "Drones and zones"),
                 ("watching", "Figures and events"),
                 ("cluster", "The programs behind the API, and breaking them on purpose"),
+                TAG,
             ],
             errors: &LB_ERRORS,
         };
-        Document::new(&about, operations::paths(), schemas::all())
+        Document::new(&about, with_paths(operations::paths()), with_schemas(schemas::all()))
     }
 
     #[test]
@@ -68,9 +71,13 @@ mod tests {
     #[test]
     fn every_route_is_described() {
         let config: Config = settings::try_parse_from(["gateway"]).unwrap();
-        let view = cluster::routes(ClusterView::new(&config).unwrap(), crate::clock::system_clock());
-        let others = with_common_routes(view, Tasks::new(Shutdown::new()), Metrics::new("test"), 0);
-        let own = routes::routes(page::Pages::new(None, "").unwrap());
+        let view = cluster::routes(
+            ClusterView::new(&config, &Default::default()),
+            crate::clock::system_clock(),
+        );
+        let others = Server::new(Tasks::new(Shutdown::new()), Metrics::new("test"), 0, None)
+            .router(view.merge(Access::default().routes()));
+        let own = routes::routes(page::Pages::new(None, "", false).unwrap());
         let mut served = &served(&own) | &served(&others);
         // The page and its files are no API.
         served.retain(|call| call != "GET /" && !call.starts_with("GET /dashboard"));

@@ -53,7 +53,7 @@ pub(crate) struct Stats {
     kv: Kv,
     clock: Clock,
     shared: Coalesced<Counts>,
-    /// Locked during a refresh. The lock in `shared` allows only one refresh at a time anyway.
+    /// Locked during a refresh.
     tally: tokio::sync::Mutex<Tally>,
     changes: Mutex<Changes>,
 }
@@ -125,13 +125,15 @@ impl Stats {
     /// # Errors
     /// 503.
     pub(crate) async fn counts(&self) -> Result<Counts, ApiError> {
-        let refresh = || async {
-            let mut tally = self.tally.lock().await;
-            let refreshed = tally.refresh(&self.kv, (self.clock)(), || self.take_changes()).await;
-            refreshed.map_err(|error| api_error(&error))?;
-            Ok(tally.counts())
-        };
-        self.shared.get(refresh).await
+        self.shared.get(|| self.refresh()).await
+    }
+
+    /// The same for background loops. It does not begin an interval, so the next request need not wait.
+    pub(crate) async fn refresh(&self) -> Result<Counts, ApiError> {
+        let mut tally = self.tally.lock().await;
+        let refreshed = tally.refresh(&self.kv, (self.clock)(), || self.take_changes()).await;
+        refreshed.map_err(|error| api_error(&error))?;
+        Ok(tally.counts())
     }
 
     fn take_changes(&self) -> Changes {
@@ -154,7 +156,7 @@ pub(crate) async fn run(stats: Arc<Stats>, beat: Heartbeat, shutdown: Shutdown) 
     // The gateway accepts orders without counts, so this check is healthy from the start.
     beat.ok();
     loop {
-        let pause = match stats.counts().await {
+        let pause = match stats.refresh().await {
             Ok(counts) => {
                 beat.ok();
                 if counts.complete {

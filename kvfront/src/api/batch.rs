@@ -12,10 +12,12 @@ use futures_util::stream::{self, StreamExt};
 use kv_api::{BatchOp, NamedBatchBody, NamedOp, write_open_item};
 use serde::Serialize;
 use serde_json::{Value, json};
+use service::auth::Principal;
 use service::http::{ApiError, Json};
 
 use super::Api;
 use super::request_headers::RequestHeaders;
+use super::rights::{self, Action};
 use crate::answers::{Found, OpAnswer, OpError};
 use crate::ops::{Attempt, Ops};
 
@@ -33,6 +35,7 @@ type OpResult = Option<Result<OpAnswer, OpError>>;
 
 pub(super) async fn batch(
     State(api): State<Api>,
+    principal: Principal,
     headers: RequestHeaders,
     Json(body): Json<NamedBatchBody>,
 ) -> Result<Response, ApiError> {
@@ -44,6 +47,9 @@ pub(super) async fn batch(
             kv_api::MAX_BATCH_OPS
         );
         return Err(ApiError::too_large(detail).with("field", "ops"));
+    }
+    for NamedOp { op, .. } in &body.ops {
+        rights::check(&principal, op.target().0, Action::from(op))?;
     }
     let all = named_ops(&api.ops, &headers, body.ops)?;
     let answer = if body.ordered {

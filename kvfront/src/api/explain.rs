@@ -9,12 +9,14 @@ use register::hashing::partition_of;
 use register::message::{List, PageRecord};
 use register::{Ballot, Key};
 use serde::{Deserialize, Serialize};
+use service::auth::Principal;
 use service::http::{ApiError, Json, Query};
 
 use super::Api;
 use super::admin::state_of;
 use super::errors::{not_started, rule_error};
 use super::kv::PathKey;
+use super::rights::{self, Action};
 use crate::front::Front;
 
 #[derive(Debug, Deserialize)]
@@ -74,9 +76,11 @@ struct NodeCopy {
 
 pub(super) async fn explain(
     State(api): State<Api>,
+    principal: Principal,
     PathKey(name): PathKey,
     Query(query): Query<ExplainQuery>,
 ) -> Result<Json<Explained>, ApiError> {
+    rights::check(&principal, &name, Action::Read)?;
     kv_api::check_key(&name).map_err(|e| rule_error(&e))?;
     let front = api.front();
     let _permit = front.admit(1).await.map_err(|e| not_started(&e))?;

@@ -8,12 +8,14 @@ use axum::response::{IntoResponse, Response};
 use kv_api::{CasAnswer, CasBody, ConsistencyQuery, PutBody, ScanQuery, Version, write_open_item};
 use register::proposer::Consistency;
 use serde::Deserialize;
+use service::auth::Principal;
 use service::http::{ApiError, Json, Query};
 
 use super::Api;
 use super::errors::rule_error;
 use super::request_headers::RequestHeaders;
-use crate::answers::Found;
+use super::rights::{self, Action};
+use crate::answers::{Found, OpError};
 use crate::scan::{self, ScanRange};
 
 /// Bytes of an item besides its key and value.
@@ -53,13 +55,21 @@ pub(super) struct DeleteQuery {
 
 pub(super) async fn get_key(
     State(api): State<Api>,
+    principal: Principal,
     PathKey(key): PathKey,
     Query(query): Query<ConsistencyQuery>,
 ) -> Result<Response, ApiError> {
+    let needs_own_order = match rights::check(&principal, &key, Action::Read) {
+        Err(refusal) if !rights::may_be_own_order(&principal, &key) => return Err(refusal),
+        checked => checked.is_err(),
+    };
     let consistency = query.consistency.map(consistency);
     let (body, version) = api
-        .run(move |ops| async move {
+        .run_sized(rights::cost(&principal, &key, 1), move |ops| async move {
             let Found { value, version } = ops.get(&key, consistency).await?;
+            if needs_own_order && !rights::is_flown_by(&value, &principal) {
+                return Err(OpError::NotFound);
+            }
             let mut body = Vec::with_capacity(key.len() + value.len() + ITEM_BYTES);
             write_open_item(&mut body, &key, &value, version);
             body.push(b'}');
@@ -75,40 +85,49 @@ pub(super) async fn get_key(
 
 pub(super) async fn put_key(
     State(api): State<Api>,
+    principal: Principal,
     PathKey(key): PathKey,
     Query(query): Query<ConsistencyQuery>,
     headers: RequestHeaders,
     Json(body): Json<PutBody>,
 ) -> Result<Response, ApiError> {
+    rights::check(&principal, &key, Action::Write(&body.value))?;
+    let cost = rights::cost(&principal, &key, 1);
     let consistency = query.consistency.map(consistency);
     let attempt = headers.attempt(&api.ops)?;
     let put = move |ops: std::sync::Arc<crate::ops::Ops>| async move {
         ops.put(&key, body.value.get(), body.ttl_sec, body.fence, consistency, attempt)
             .await
     };
-    let answer = api.run(put).await?;
+    let answer = api.run_sized(cost, put).await?;
     let etag = etag(answer.version.as_ref());
     Ok(with_etag(Json(answer).into_response(), etag))
 }
 
 pub(super) async fn delete_key(
     State(api): State<Api>,
+    principal: Principal,
     PathKey(key): PathKey,
     Query(query): Query<DeleteQuery>,
     headers: RequestHeaders,
 ) -> Result<Json<CasAnswer>, ApiError> {
+    rights::check(&principal, &key, Action::Change)?;
     let attempt = headers.attempt(&api.ops)?;
     let DeleteQuery { version, fence } = query;
-    api.run(move |ops| async move { ops.delete(&key, version.as_ref(), fence, attempt).await })
-        .await
-        .map(Json)
+    api.run_sized(rights::cost(&principal, &key, 1), move |ops| async move {
+        ops.delete(&key, version.as_ref(), fence, attempt).await
+    })
+    .await
+    .map(Json)
 }
 
 pub(super) async fn cas(
     State(api): State<Api>,
+    principal: Principal,
     headers: RequestHeaders,
     Json(body): Json<CasBody>,
 ) -> Result<Json<CasAnswer>, ApiError> {
+    rights::check(&principal, &body.key, Action::Write(&body.new))?;
     let attempt = headers.attempt(&api.ops)?;
     let CasBody {
         key,
@@ -122,7 +141,12 @@ pub(super) async fn cas(
         .map(Json)
 }
 
-pub(super) async fn scan(State(api): State<Api>, Query(query): Query<ScanQuery>) -> Result<Response, ApiError> {
+pub(super) async fn scan(
+    State(api): State<Api>,
+    principal: Principal,
+    Query(query): Query<ScanQuery>,
+) -> Result<Response, ApiError> {
+    rights::check(&principal, &query.prefix, Action::List)?;
     let limit = match query.limit.unwrap_or(kv_api::DEFAULT_SCAN_LIMIT) {
         limit @ 1..=kv_api::MAX_SCAN_LIMIT => limit,
         limit => {
@@ -142,9 +166,10 @@ pub(super) async fn scan(State(api): State<Api>, Query(query): Query<ScanQuery>)
         reverse: query.reverse,
     };
     let answer = api
-        .run_sized(SCAN_OPERATIONS, move |ops| async move {
-            scan::scan(&ops.front, range, limit).await
-        })
+        .run_sized(
+            rights::cost(&principal, &range.prefix, SCAN_OPERATIONS),
+            move |ops| async move { scan::scan(&ops.front, range, limit).await },
+        )
         .await?;
     Ok(([(CONTENT_TYPE, "application/json")], answer).into_response())
 }

@@ -2,18 +2,22 @@
 
 use axum::extract::State;
 use kv_api::{AcquireQuery, LockAnswer, OkAnswer, ReleaseQuery, RenewQuery};
+use service::auth::Principal;
 use service::http::{ApiError, Json, Query};
 
 use super::Api;
 use super::kv::PathKey;
 use super::request_headers::RequestHeaders;
+use super::rights::{self, Action};
 
 pub(super) async fn acquire(
     State(api): State<Api>,
+    principal: Principal,
     PathKey(name): PathKey,
     Query(query): Query<AcquireQuery>,
     headers: RequestHeaders,
 ) -> Result<Json<LockAnswer>, ApiError> {
+    rights::check(&principal, &name, Action::Change)?;
     let attempt = headers.attempt(&api.ops)?;
     let AcquireQuery { ttl_sec, owner } = query;
     api.run(move |ops| async move { ops.acquire(&name, ttl_sec, owner.as_deref(), attempt).await })
@@ -23,10 +27,12 @@ pub(super) async fn acquire(
 
 pub(super) async fn release(
     State(api): State<Api>,
+    principal: Principal,
     PathKey(name): PathKey,
     Query(query): Query<ReleaseQuery>,
     headers: RequestHeaders,
 ) -> Result<Json<OkAnswer>, ApiError> {
+    rights::check(&principal, &name, Action::Change)?;
     let attempt = headers.attempt(&api.ops)?;
     let released = api
         .run(move |ops| async move { ops.release(&name, query.token.as_deref(), attempt).await })
@@ -36,10 +42,12 @@ pub(super) async fn release(
 
 pub(super) async fn renew(
     State(api): State<Api>,
+    principal: Principal,
     PathKey(name): PathKey,
     Query(query): Query<RenewQuery>,
     headers: RequestHeaders,
 ) -> Result<Json<LockAnswer>, ApiError> {
+    rights::check(&principal, &name, Action::Change)?;
     let attempt = headers.attempt(&api.ops)?;
     let RenewQuery { token, ttl_sec } = query;
     api.run(move |ops| async move { ops.renew(&name, &token, ttl_sec, attempt).await })

@@ -10,17 +10,19 @@ mod kv;
 mod lock;
 mod overload;
 mod request_headers;
+mod rights;
 mod watch;
 
 use std::sync::Arc;
 
-use axum::Router;
+use access::Access;
 use axum::extract::DefaultBodyLimit;
+use axum::handler::Handler as _;
 use axum::http::Method;
 use axum::middleware::from_fn_with_state;
-use axum::routing::{get, post};
 use service::Tasks;
-use service::http::{ApiError, RequestMetrics, ShortCut, ShortCuts, Traced, detached, with_measured_routes};
+use service::auth::Right;
+use service::http::{ApiError, Routes, Server, ShortCut, ShortCuts, Traced, detached};
 use service::metrics::Metrics;
 use service::traces::Tracer;
 
@@ -85,9 +87,8 @@ impl Api {
 ///
 /// A call that belongs to a recorded trace has one span here, whatever it asks of how many nodes: messages to a node are shared by many
 /// operations, so none of them is on behalf of one.
-pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer) -> ShortCuts {
+pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, access: &Access) -> ShortCuts {
     let body_limit = 2 * api.ops.max_value_bytes + BODY_MARGIN_BYTES;
-    let requests = RequestMetrics::register(&metrics).traced(Traced::Following(tracer));
     // The same handlers as below.
     let short_cuts = vec![
         ShortCut::to(&api, body_limit, (Method::GET, "/kv/", KEY_ROUTE), kv::get_key),
@@ -96,28 +97,36 @@ pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer) -
     ];
     let watched = Hub::start(Arc::clone(api.front()), &tasks);
     // Keys named like a call are keys all the same, for the other methods.
-    let key_methods = || get(kv::get_key).put(kv::put_key).delete(kv::delete_key);
-    let router = Router::new()
-        .route("/health", get(admin::health))
-        .route("/cluster", get(admin::cluster))
-        .route("/ring", get(admin::ring))
-        .route("/openapi.json", get(openapi::openapi))
-        .route("/explain/{*key}", get(explain::explain))
-        .route("/kv", get(kv::scan))
-        .route("/kv/", key_methods())
-        .route("/kv/cas", key_methods().post(kv::cas))
-        .route(
-            "/kv/batch",
-            key_methods()
-                .merge(post(batch::batch).layer(from_fn_with_state(api.clone(), overload::refuse_batch_when_busy)))
-                .layer(DefaultBodyLimit::max(BATCH_BODY_MAX_BYTES)),
-        )
-        .route(KEY_ROUTE, key_methods())
-        .route("/lock/acquire/{*key}", post(lock::acquire))
-        .route("/lock/release/{*key}", post(lock::release))
-        .route("/lock/renew/{*key}", post(lock::renew))
-        .merge(Router::new().route("/watch", get(watch::watch)).with_state(watched))
-        .with_state(api);
-    let router = with_measured_routes(router, tasks, metrics, requests.clone(), body_limit);
-    ShortCuts::new(router, short_cuts, requests)
+    let key_routes = |path| {
+        Routes::new()
+            .get(path, Right::Kv, kv::get_key)
+            .put(path, Right::Kv, kv::put_key)
+            .delete(path, Right::Kv, kv::delete_key)
+    };
+    let unless_busy = from_fn_with_state(api.clone(), overload::refuse_batch_when_busy);
+    let batch = key_routes("/kv/batch")
+        .post("/kv/batch", Right::Kv, batch::batch.layer(unless_busy))
+        .layered(|router| router.layer(DefaultBodyLimit::max(BATCH_BODY_MAX_BYTES)));
+    let routes = Routes::new()
+        .get("/health", Right::Public, admin::health)
+        .get("/cluster", Right::View, admin::cluster)
+        .get("/ring", Right::View, admin::ring)
+        .get("/openapi.json", Right::Public, openapi::openapi)
+        .get("/explain/{*key}", Right::Kv, explain::explain)
+        .get("/kv", Right::Kv, kv::scan)
+        .merge(key_routes("/kv/"))
+        .merge(key_routes("/kv/cas"))
+        .post("/kv/cas", Right::Kv, kv::cas)
+        .merge(batch)
+        .merge(key_routes(KEY_ROUTE))
+        .post("/lock/acquire/{*key}", Right::Kv, lock::acquire)
+        .post("/lock/release/{*key}", Right::Kv, lock::release)
+        .post("/lock/renew/{*key}", Right::Kv, lock::renew)
+        .merge(Routes::new().get("/watch", Right::Kv, watch::watch).with_state(watched))
+        .with_state(api)
+        .merge(access.routes());
+    let server = Server::new(tasks, metrics, body_limit, access.guard());
+    server
+        .traced(Traced::Following(tracer))
+        .with_short_cuts(routes, short_cuts)
 }

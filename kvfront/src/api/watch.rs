@@ -6,9 +6,11 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use kv_api::WatchQuery;
+use service::auth::Principal;
 use service::http::{ApiError, Query, event_stream};
 
 use super::errors::not_started;
+use super::rights::{self, Action};
 use crate::watch::{Hub, MAX_WATCHERS, Position};
 
 /// What clients of event streams send when they come back.
@@ -18,9 +20,11 @@ const RETRY_AFTER_SEC: u64 = 5;
 
 pub(super) async fn watch(
     State(hub): State<Arc<Hub>>,
+    principal: Principal,
     headers: HeaderMap,
     Query(query): Query<WatchQuery>,
 ) -> Result<Response, ApiError> {
+    rights::check(&principal, &query.prefix, Action::List)?;
     if query.prefix.len() > kv_api::MAX_KEY_BYTES {
         let detail = format!("prefix: at most {} bytes are allowed", kv_api::MAX_KEY_BYTES);
         return Err(ApiError::invalid(detail).with("field", "prefix"));

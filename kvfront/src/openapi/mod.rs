@@ -22,6 +22,8 @@ mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
+    use access::Access;
+    use access::openapi::{TAG, with_paths, with_schemas};
     use register::proposer::Consistency;
     use service::http::openapi::testing::{check, described, served};
     use service::http::openapi::{About, Document};
@@ -49,10 +51,11 @@ mod tests {
                 ("keys", "Values by key"),
                 ("locks", "Locks that free themselves; their names are no keys"),
                 ("cluster", "Nodes, and where keys live"),
+                TAG,
             ],
             errors: &[],
         };
-        Document::new(&about, operations::paths(), schemas::all())
+        Document::new(&about, with_paths(operations::paths()), with_schemas(schemas::all()))
     }
 
     #[test]
@@ -76,7 +79,13 @@ mod tests {
         };
         let stop = Shutdown::new();
         let tasks = Tasks::new(stop.clone());
-        let mut served = served(&api::routes(api, tasks, Metrics::new("test"), Tracer::default()));
+        let mut served = served(&api::routes(
+            api,
+            tasks,
+            Metrics::new("test"),
+            Tracer::default(),
+            &Access::default(),
+        ));
         stop.stop();
         // A key that is missing is refused; keys may be called `cas` and `batch`, too.
         served.retain(|call| {

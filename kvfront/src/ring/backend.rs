@@ -139,6 +139,7 @@ fn authority_of(url: &str) -> Result<String, String> {
     let uri: http::Uri = url.parse().map_err(|e| format!("not a URL ({e})"))?;
     match uri.scheme_str() {
         Some("http") => {}
+        Some("https") => return Err("scheme https needs TLS_CERT, TLS_KEY and TLS_CA".to_owned()),
         Some(other) => return Err(format!("scheme {other} is not supported")),
         None => return Err("the scheme is missing".to_owned()),
     }

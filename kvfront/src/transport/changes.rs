@@ -72,7 +72,7 @@ impl ChangesClient {
         let body = postcard::to_stdvec(&request).map_err(|e| format!("cannot be encoded: {e}"))?;
         let authority = &transport.nodes[node].backend.authority;
         let exchange = async {
-            let connection = connected(&mut self.slot, authority).await?;
+            let connection = connected(&mut self.slot, authority, &transport.nodes[node].credentials).await?;
             connection.post(authority, CHANGES_PATH, Bytes::from(body)).await
         };
         let (status, body) = timeout(range.wait + ANSWER_TIMEOUT, exchange)

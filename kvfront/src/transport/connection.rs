@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use http::{Method, Request, StatusCode, header};
+use http::{HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use http_client::{Credentials, with_causes};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
@@ -18,12 +19,15 @@ use tokio::time::timeout;
 
 /// A TCP connection that is not there by then counts as refused.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+/// The same for the TLS handshake after it.
+const TLS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The largest reply that is read. A node whose reply would be larger is sent smaller envelopes.
 pub(super) const MAX_REPLY_BYTES: usize = 64 << 20;
 
 /// An open connection.
 pub(super) struct Connection {
     sender: SendRequest<Full<Bytes>>,
+    authorization: Option<HeaderValue>,
 }
 
 impl fmt::Debug for Connection {
@@ -76,23 +80,18 @@ impl PostError {
 }
 
 impl Connection {
-    /// Connects, within [`CONNECT_TIMEOUT`]. Fails only before anything was sent.
-    pub(super) async fn open(authority: &str) -> Result<Self, PostError> {
-        let connect = async {
-            let stream = TcpStream::connect(authority)
-                .await
-                .map_err(|e| PostError::unsent(format!("cannot connect: {e}")))?;
-            // Envelopes are whole messages: waiting for more to send would only add delay.
-            stream
-                .set_nodelay(true)
-                .map_err(|e| PostError::unsent(format!("cannot set TCP_NODELAY: {e}")))?;
-            handshake(TokioIo::new(stream))
-                .await
-                .map_err(|e| PostError::unsent(format!("cannot connect: {e}")))
-        };
-        let (sender, connection) = timeout(CONNECT_TIMEOUT, connect)
-            .await
-            .map_err(|_| PostError::unsent(format!("no connection within {} ms", CONNECT_TIMEOUT.as_millis())))??;
+    /// Connects, within [`CONNECT_TIMEOUT`] and [`TLS_TIMEOUT`]. Fails only before anything was sent.
+    pub(super) async fn open(authority: &str, credentials: &Credentials) -> Result<Self, PostError> {
+        let cannot = |error: &dyn fmt::Display| PostError::unsent(format!("cannot connect: {error}"));
+        let late = |limit: Duration| PostError::unsent(format!("no connection within {} ms", limit.as_millis()));
+        let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(authority)).await;
+        let socket = socket.map_err(|_| late(CONNECT_TIMEOUT))?.map_err(|e| cannot(&e))?;
+        // Envelopes are whole messages: waiting for more to send would only add delay.
+        socket.set_nodelay(true).map_err(|e| cannot(&e))?;
+        let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
+        let stream = timeout(TLS_TIMEOUT, credentials.tls.connect_internal(socket, host)).await;
+        let stream = stream.map_err(|_| late(TLS_TIMEOUT))?.map_err(|e| cannot(&e))?;
+        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(|e| cannot(&e))?;
         // Ends when the sender is dropped or the peer closes; its error reaches the request that was under way.
         let running = async move {
             if let Err(error) = connection.await {
@@ -100,7 +99,8 @@ impl Connection {
             }
         };
         tokio::spawn(running.boxed());
-        Ok(Self { sender })
+        let authorization = credentials.authorization.clone();
+        Ok(Self { sender, authorization })
     }
 
     /// True when the peer has closed the connection.
@@ -115,13 +115,16 @@ impl Connection {
         path: &str,
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), PostError> {
-        let request = Request::builder()
+        let mut request = Request::builder()
             .method(Method::POST)
             .uri(path)
             .header(header::HOST, authority)
             .header(header::CONTENT_TYPE, "application/octet-stream")
             .body(Full::new(body))
             .map_err(|e| PostError::unsent(format!("no valid request: {e}")))?;
+        if let Some(key) = &self.authorization {
+            request.headers_mut().insert(header::AUTHORIZATION, key.clone());
+        }
         self.sender
             .ready()
             .await
@@ -131,7 +134,7 @@ impl Connection {
             let delivered = e.take_message().is_none();
             PostError {
                 delivered,
-                ..PostError::sent(describe(e.error()))
+                ..PostError::sent(with_causes(e.error()))
             }
         })?;
         let status = response.status();
@@ -150,22 +153,11 @@ impl Connection {
 pub(super) async fn connected<'a>(
     slot: &'a mut Option<Connection>,
     authority: &str,
+    credentials: &Credentials,
 ) -> Result<&'a mut Connection, PostError> {
     if slot.as_ref().is_none_or(Connection::is_closed) {
         *slot = None;
-        *slot = Some(Connection::open(authority).await?);
+        *slot = Some(Connection::open(authority, credentials).await?);
     }
     slot.as_mut().ok_or_else(|| PostError::unsent("no connection"))
-}
-
-/// An error with its causes, which hyper keeps apart.
-fn describe(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
-    text
 }

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use http_client::Credentials;
 use register::{Epoch, Key, Request};
 use service::Shutdown;
 use tokio::sync::watch;
@@ -66,12 +67,25 @@ impl Transport {
     /// Starts the lanes and the probe of each node of this ring. They run until [`Self::stop`].
     #[must_use]
     pub fn start(backends: &[Backend], epoch: Epoch, clocks: Arc<Clocks>, metrics: &Arc<FrontMetrics>) -> Arc<Self> {
+        Self::start_with(backends, epoch, clocks, metrics, &Credentials::default())
+    }
+
+    /// Like [`Self::start`], for nodes that ask for a key or a certificate.
+    #[must_use]
+    pub fn start_with(
+        backends: &[Backend],
+        epoch: Epoch,
+        clocks: Arc<Clocks>,
+        metrics: &Arc<FrontMetrics>,
+        credentials: &Credentials,
+    ) -> Arc<Self> {
         let (news, tracker, stop) = (watch::Sender::default(), TaskTracker::new(), Shutdown::new());
         let nodes: Vec<_> = backends
             .iter()
             .map(|backend| {
                 let node = Node::new(
                     backend.clone(),
+                    credentials.clone(),
                     epoch,
                     Arc::clone(&clocks),
                     Arc::clone(metrics),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
+use http_client::Credentials;
 use register::{Epoch, Request};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
@@ -87,6 +88,7 @@ impl MessageKind {
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) backend: Backend,
+    pub(super) credentials: Credentials,
     reads: Queue,
     changes: Queue,
     pub(super) health: Health,
@@ -105,6 +107,7 @@ pub(super) struct Node {
 impl Node {
     pub(super) fn new(
         backend: Backend,
+        credentials: Credentials,
         epoch: Epoch,
         clocks: Arc<Clocks>,
         metrics: Arc<FrontMetrics>,
@@ -112,6 +115,7 @@ impl Node {
     ) -> Self {
         Self {
             backend,
+            credentials,
             reads: Queue::default(),
             changes: Queue::default(),
             health: Health::new(),
@@ -170,7 +174,7 @@ impl Node {
         {
             return Err(PostError::unsent(reason));
         }
-        let connection = match connected(slot, &self.backend.authority).await {
+        let connection = match connected(slot, &self.backend.authority, &self.credentials).await {
             Ok(connection) => connection,
             Err(error) => {
                 self.health.pause_connecting();
@@ -209,6 +213,8 @@ impl Node {
                 PostError::refused(format!("the node refuses us: {detail}"))
             }
             StatusCode::BAD_REQUEST
+            | StatusCode::UNAUTHORIZED
+            | StatusCode::FORBIDDEN
             | StatusCode::PAYLOAD_TOO_LARGE
             | StatusCode::NOT_FOUND
             | StatusCode::METHOD_NOT_ALLOWED => PostError::refused(format!("the node refused with {status}: {detail}")),

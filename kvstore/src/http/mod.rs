@@ -12,12 +12,11 @@ mod tests;
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::Method;
-use axum::routing::{get, post};
 use service::Tasks;
-use service::http::{ApiError, RequestMetrics, ShortCut, ShortCuts, with_measured_routes};
+use service::auth::Right;
+use service::http::{ApiError, Routes, Server, ShortCut, ShortCuts, health};
 use service::metrics::Metrics;
 
 use crate::node::Node;
@@ -34,9 +33,9 @@ const BODY_SLACK_BYTES: usize = 64 * 1024;
 /// The route that coordinators send their messages to.
 const EXCHANGE_ROUTE: &str = "/internal/exchange";
 
-/// All routes of a node.
+/// All routes of a node. Its own KV API bypasses replication, so it is for administrators only.
 pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts {
-    let requests = RequestMetrics::register(&metrics);
+    let guard = node.access.guard();
     // The same handler as in the router below, without the router's overhead: coordinators call little else.
     let exchange = (Method::POST, EXCHANGE_ROUTE);
     let short_cuts = vec![ShortCut::to_whole(
@@ -47,38 +46,41 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
     )];
     // A CAS carries two values.
     let body_limit_bytes = 2 * node.max_value_bytes() + BODY_SLACK_BYTES;
-    let exchange = Router::new()
-        .route(EXCHANGE_ROUTE, post(internal::exchange))
-        .layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES));
-    let questions = Router::new()
-        .route("/internal/page", post(internal::page))
-        .route("/internal/scan", post(internal::scan))
-        .route("/internal/node", post(internal::node))
-        .route("/internal/hashes", post(internal::hashes))
-        .route("/internal/changes", post(internal::changes))
-        .layer(DefaultBodyLimit::max(MAX_QUESTION_BYTES));
-    let batch = Router::new()
-        .route("/kv/batch", key_methods(post(batch::batch)))
-        .layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES));
-    let router = Router::new()
-        .route("/health", get(routes::health))
-        .route("/kv", get(routes::scan))
+    let exchange = Routes::new()
+        .post(EXCHANGE_ROUTE, Right::Replicate, internal::exchange)
+        .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
+    let questions = Routes::new()
+        .post("/internal/page", Right::Replicate, internal::page)
+        .post("/internal/scan", Right::Replicate, internal::scan)
+        .post("/internal/node", Right::Replicate, internal::node)
+        .post("/internal/hashes", Right::Replicate, internal::hashes)
+        .post("/internal/changes", Right::Replicate, internal::changes)
+        .layered(|router| router.layer(DefaultBodyLimit::max(MAX_QUESTION_BYTES)));
+    let batch = key_routes("/kv/batch")
+        .post("/kv/batch", Right::Admin, batch::batch)
+        .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
+    let routes = Routes::new()
+        .get("/health", Right::Public, health)
+        .get("/kv", Right::Admin, routes::scan)
         // Keys may be called "cas" or "batch", so these paths give only POST to the call.
-        .route("/kv/cas", key_methods(post(routes::cas)))
-        .route("/kv/{*key}", key_methods(axum::routing::MethodRouter::new()))
-        .route("/lock/acquire/{*key}", post(routes::acquire))
-        .route("/lock/release/{*key}", post(routes::release))
-        .route("/lock/renew/{*key}", post(routes::renew))
+        .post("/kv/cas", Right::Admin, routes::cas)
+        .merge(key_routes("/kv/cas"))
+        .merge(key_routes("/kv/{*key}"))
+        .post("/lock/acquire/{*key}", Right::Admin, routes::acquire)
+        .post("/lock/release/{*key}", Right::Admin, routes::release)
+        .post("/lock/renew/{*key}", Right::Admin, routes::renew)
         .merge(exchange)
         .merge(questions)
         .merge(batch)
         .with_state(node);
-    let router = with_measured_routes(router, tasks, metrics, requests.clone(), body_limit_bytes);
-    ShortCuts::new(router, short_cuts, requests)
+    Server::new(tasks, metrics, body_limit_bytes, guard).with_short_cuts(routes, short_cuts)
 }
 
-fn key_methods(methods: axum::routing::MethodRouter<Arc<Node>>) -> axum::routing::MethodRouter<Arc<Node>> {
-    methods.get(routes::get).put(routes::put).delete(routes::delete)
+fn key_routes(path: &str) -> Routes<Arc<Node>> {
+    Routes::new()
+        .get(path, Right::Admin, routes::get)
+        .put(path, Right::Admin, routes::put)
+        .delete(path, Right::Admin, routes::delete)
 }
 
 /// A request that breaks a rule of the API: 400 if it cannot be parsed, 422 if it can but is not allowed.

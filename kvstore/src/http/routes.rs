@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
-use axum::response::IntoResponse;
 use kv_api::{
     AcquireQuery, CasAnswer, CasBody, Item, LockAnswer, OkAnswer, PutAnswer, PutBody, ReleaseQuery, RenewQuery,
     ScanAnswer, ScanQuery,
@@ -32,11 +31,6 @@ impl<S: Sync> FromRequestParts<S> for InPath {
         key.map(|key| Self(key.into_owned()))
             .map_err(|error| broken_rule(&error))
     }
-}
-
-/// `GET /health`
-pub(super) async fn health() -> impl IntoResponse {
-    axum::Json(serde_json::json!({ "status": "ok" }))
 }
 
 /// `GET /kv/{key}`

@@ -37,6 +37,9 @@ const WRITER_CACHE: i64 = -12 * 1024;
 /// A database that cannot be used. Each message names the file and says what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
+    /// The secret or a certificate cannot be used.
+    #[error(transparent)]
+    Setting(#[from] service::settings::SettingError),
     /// There is no such directory.
     #[error(
         "DB_FILE {path:?}: the directory {dir:?} does not exist; create it (or mount the volume there), or set DB_FILE to another place"

@@ -22,6 +22,11 @@ pub struct LimitArgs {
     #[arg(long, env = "LB_MAX_REQUESTS", default_value = "4096", value_parser = at_least_one, value_name = "N")]
     pub lb_max_requests: usize,
 
+    /// Event streams and WebSockets at once; further ones are answered 503. With SECURE=1 by default three quarters of LB_MAX_REQUESTS or
+    /// LB_MAX_CONNECTIONS, whichever is smaller
+    #[arg(long, env = "LB_MAX_STREAMS", value_parser = at_least_one, value_name = "N")]
+    pub lb_max_streams: Option<usize>,
+
     /// Bytes of a request's header names and values together; more is 431. With LB_MAX_URI_BYTES at most 65536
     #[arg(long, env = "LB_MAX_HEAD_BYTES", default_value = "32768", value_parser = at_least_one, value_name = "BYTES")]
     pub lb_max_head_bytes: usize,
@@ -55,9 +60,12 @@ pub struct LimitArgs {
 impl From<&Config> for Limits {
     fn from(config: &Config) -> Self {
         let set = &config.limits;
+        let places = set.lb_max_requests.min(set.lb_max_connections);
+        let reserved = if config.door.security.is_on() { places / 4 } else { 0 };
         Self {
             connections: set.lb_max_connections.min(tokio::sync::Semaphore::MAX_PERMITS),
             requests: set.lb_max_requests,
+            streams: set.lb_max_streams.unwrap_or(places - reserved),
             head_bytes: set.lb_max_head_bytes,
             uri_bytes: set.lb_max_uri_bytes,
             body_bytes: match set.lb_max_body_bytes {

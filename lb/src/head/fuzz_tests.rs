@@ -142,6 +142,8 @@ fn read_request(wire: &[u8]) -> Result<Taken<Request>, u16> {
     let peer = [192, 0, 2, 7].into();
     let (mut out, mut entry) = (Vec::new(), Entry::new(peer));
     let origin = Origin {
+        is_tls: false,
+        proxy_proof: None,
         peer,
         trust: Trust::Unset,
         proxies: &Proxies::default(),

@@ -12,13 +12,16 @@ use std::io::Write as _;
 use std::mem::MaybeUninit;
 use std::net::IpAddr;
 
+use access::{CLIENT_HEADER, credential};
+use http::HeaderName;
 use httparse::{Header, Status};
 use service::door::{Asked, Door, Reader, permitted, readable};
+use service::secrets::without_callback_token;
 use trace::Tracer;
 
 use super::read::{Lengths, Options, is, is_hop_by_hop, lines_end_with_crlf};
 use super::{Framing, header};
-use crate::access_entry::Entry;
+use crate::access_entry::{Credential, Entry};
 use crate::clients::{Proxies, Trust};
 use crate::error::ProxyError;
 use crate::limits::{HEADERS_MAX, Limits, REQUEST_ID_MAX_BYTES};
@@ -84,6 +87,10 @@ pub(crate) struct Origin<'a> {
     pub(crate) tracer: &'a Tracer,
     /// What pages may do.
     pub(crate) door: &'a Door,
+    /// The connection has TLS.
+    pub(crate) is_tls: bool,
+    /// With `SECURE=1`: what makes the services believe lb about the client's address.
+    pub(crate) proxy_proof: Option<&'a str>,
 }
 
 /// The headers that a browser sends about the requesting page.
@@ -143,7 +150,9 @@ pub(crate) fn read(
     let target = head.path.unwrap_or_default();
     entry.client = origin.peer;
     entry.method.extend_from_slice(method.as_bytes());
-    entry.path.extend_from_slice(path(target).as_bytes());
+    entry
+        .path
+        .extend_from_slice(without_callback_token(path(target)).as_bytes());
     entry.is_http10 = head.version == Some(0);
     if !lines_end_with_crlf(&input[..length]) {
         return Err(ProxyError::Malformed("a line does not end with CRLF"));
@@ -331,6 +340,7 @@ impl<'b> Writer<'_, 'b> {
                 16 | 17 if is_forwarding(name) && origin.trust == Trust::Untrusted => continue,
                 16 if is(name, "x-forwarded-host") => has_forwarded_host = true,
                 17 if is(name, "x-forwarded-proto") => has_proto = true,
+                _ if is(name, CLIENT_HEADER) => continue,
                 _ => {}
             }
             header(self.out, name, value);
@@ -355,9 +365,16 @@ impl<'b> Writer<'_, 'b> {
         page.is_forwarded |= self.is_http10 || has_chain;
         self.page(&page, self.host.or(host), upgrade.is_some(), &mut request, origin)?;
         if !has_proto {
-            self.out.extend_from_slice(b"x-forwarded-proto: http\r\n");
+            header(
+                self.out,
+                "x-forwarded-proto",
+                if origin.is_tls { b"https" } else { b"http" },
+            );
         }
         self.forwarded_for(headers, has_chain, origin);
+        if let Some(proof) = origin.proxy_proof {
+            self.sender(headers, proof);
+        }
         if !has_id {
             // Writing into memory cannot fail.
             let _ = write!(self.entry.request_id, "{:032x}", (origin.new_id)());
@@ -371,6 +388,24 @@ impl<'b> Writer<'_, 'b> {
         }
         self.upgrade(upgrade, &mut request)?;
         Ok(request)
+    }
+
+    /// Notes the credential for rate limits, and names the client for the audit log.
+    fn sender(&mut self, headers: &[Header<'_>], proof: &str) {
+        let forwarded = |name: &HeaderName| {
+            let found = headers.iter().find(|header| is(header.name, name.as_str()))?;
+            (!self.options.names(headers, found.name)).then_some(found.value)
+        };
+        self.entry.credential = match credential::key(forwarded) {
+            Some(key) => Credential::Key(key.into_owned().into()),
+            None => credential::cookie(forwarded)
+                .map_or(Credential::None, |cookie| Credential::Cookie(cookie.to_owned().into())),
+        };
+        let _ = write!(
+            self.out,
+            "{CLIENT_HEADER}: {proof} {}\r\n",
+            self.entry.client.to_canonical()
+        );
     }
 
     fn host(&mut self, hosts: usize, host: Option<&'b [u8]>, has_forwarded_host: bool) -> Result<(), ProxyError> {
@@ -417,6 +452,10 @@ impl<'b> Writer<'_, 'b> {
             }
             return Ok(());
         };
+        if origin.proxy_proof.is_some() && page.site.is_some_and(|site| site.ends_with(b"-site")) {
+            // This passes the door of the services, and still tells them not to accept the cookie.
+            header(self.out, "sec-fetch-site", b"same-site");
+        }
         request.is_preflight = asked.is_preflight;
         let add = |name: &str, value: &[u8]| header(&mut self.entry.cors, name, value);
         if asked.is_preflight {

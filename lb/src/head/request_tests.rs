@@ -7,6 +7,8 @@ const PEER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 7));
 fn read_head(wire: &str) -> Result<Option<(usize, Request, String)>, ProxyError> {
     let (mut out, mut entry) = (Vec::new(), Entry::new(PEER));
     let origin = Origin {
+        is_tls: false,
+        proxy_proof: None,
         peer: PEER,
         trust: Trust::Unset,
         proxies: &Proxies::default(),
@@ -59,6 +61,8 @@ fn forwarding_headers_count_for_what_their_sender_is_trusted() {
         let peer = peer.parse().unwrap();
         let (mut out, mut entry) = (Vec::new(), Entry::new(PEER));
         let origin = Origin {
+            is_tls: false,
+            proxy_proof: None,
             peer,
             trust: proxies.trust(peer),
             proxies: &proxies,

@@ -6,7 +6,7 @@ use axum::extract::State;
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::auth::{Principal, Role};
+use service::auth::Principal;
 use service::http::{ApiError, Json, Path};
 
 use super::{Answer, App};
@@ -18,7 +18,6 @@ pub(super) async fn add(
     principal: Principal,
     Json(document): Json<Value>,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    principal.need(Role::Admin)?;
     let definition = Definition::new(&document)?;
     let (configured, now) = (Arc::clone(&app.configured), app.clock.now());
     let (is_new, answer) = app
@@ -59,7 +58,6 @@ pub(super) async fn set_status(
     Path((id, version)): Path<(String, String)>,
     Json(change): Json<Change>,
 ) -> Answer {
-    principal.need(Role::Admin)?;
     let changed = app
         .store
         .write(move |tx| definitions::set_status(tx, &principal.tenant, &id, &version, change.status));

@@ -7,7 +7,7 @@ use http::{HeaderMap, StatusCode};
 use requests::Refusal;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::auth::{Principal, Role};
+use service::auth::Principal;
 use service::http::{ApiError, Json};
 use uuid::Uuid;
 
@@ -35,7 +35,6 @@ pub(super) async fn receive(
     headers: HeaderMap,
     Json(body): Json<Body>,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    principal.need(Role::Operator)?;
     app.need_room()?;
     let webhook_id = headers
         .get(WEBHOOK_ID)

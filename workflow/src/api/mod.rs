@@ -10,12 +10,11 @@ mod workflows;
 
 use std::sync::Arc;
 
-use axum::Router;
-use axum::routing::{get, post, put};
 use jobs::Clock;
 use requests::Store;
 use serde_json::Value;
-use service::http::{ApiError, Json};
+use service::auth::Right;
+use service::http::{ApiError, Json, Routes, health};
 use tokio::sync::watch;
 
 use crate::callbacks::Callbacks;
@@ -55,39 +54,56 @@ pub(crate) use self::many::MANY_MAX;
 
 type Answer = Result<Json<Value>, ApiError>;
 
-pub(crate) fn routes() -> Router<Arc<App>> {
-    let api = Router::new()
-        .route("/workflow-definitions", get(definitions::list).post(definitions::add))
-        .route("/workflow-definitions/{id}", get(definitions::versions))
-        .route("/workflow-definitions/{id}/{version}", put(definitions::set_status))
-        .route("/workflows", get(workflows::list).post(workflows::start))
-        .route("/workflows/openapi.json", get(openapi))
-        .route("/workflows/slow", get(many::slow))
-        .route("/workflows/bulk/start", post(many::start))
-        .route("/workflows/bulk/status", post(many::status))
-        .route("/workflows/bulk/cancel", post(many::cancel))
-        .route("/workflows/callbacks/{call}/{token}", post(callbacks::receive))
-        .route("/workflows/{id}", get(workflows::details))
-        .route("/workflows/{id}/status", get(workflows::status))
-        .route("/workflows/{id}/cancel", post(workflows::cancel))
-        .route("/workflows/{id}/retry", post(workflows::retry))
-        .route("/workflows/{id}/steps/{step}/retry", post(workflows::retry_step))
-        .route("/workflows/{id}/steps/{step}/skip", post(workflows::skip_step))
-        .route("/workflows/{id}/steps/{step}/decide", post(workflows::decide))
-        .route("/events", post(events::receive))
-        .route("/services", get(services::list))
-        .route(
-            "/services/{name}",
-            get(services::one).put(services::register).delete(services::remove),
-        );
+pub(crate) fn routes() -> Routes<Arc<App>> {
+    let api = Routes::new()
+        .get("/workflow-definitions", Right::View, definitions::list)
+        .post("/workflow-definitions", Right::Admin, definitions::add)
+        .get("/workflow-definitions/{id}", Right::View, definitions::versions)
+        .put(
+            "/workflow-definitions/{id}/{version}",
+            Right::Admin,
+            definitions::set_status,
+        )
+        .get("/workflows", Right::View, workflows::list)
+        .post("/workflows", Right::Operate, workflows::start)
+        .get("/workflows/openapi.json", Right::Public, openapi)
+        .get("/workflows/slow", Right::View, many::slow)
+        .post("/workflows/bulk/start", Right::Operate, many::start)
+        .post("/workflows/bulk/status", Right::View, many::status)
+        .post("/workflows/bulk/cancel", Right::Operate, many::cancel)
+        .post("/workflows/callbacks/{call}/{token}", Right::Public, callbacks::receive)
+        .get("/workflows/{id}", Right::View, workflows::details)
+        .get("/workflows/{id}/status", Right::View, workflows::status)
+        .post("/workflows/{id}/cancel", Right::Operate, workflows::cancel)
+        .post("/workflows/{id}/retry", Right::Operate, workflows::retry)
+        .post(
+            "/workflows/{id}/steps/{step}/retry",
+            Right::Operate,
+            workflows::retry_step,
+        )
+        .post(
+            "/workflows/{id}/steps/{step}/skip",
+            Right::Operate,
+            workflows::skip_step,
+        )
+        .post(
+            "/workflows/{id}/steps/{step}/decide",
+            Right::ChangeOwn,
+            workflows::decide,
+        )
+        .post("/events", Right::Operate, events::receive)
+        .get("/services", Right::View, services::list)
+        .get("/services/{name}", Right::View, services::one)
+        .put("/services/{name}", Right::Admin, services::register)
+        .delete("/services/{name}", Right::Admin, services::remove);
     // lb leads only `/workflows` and a few others here.
-    let also = Router::new()
-        .route("/metrics/performance", get(many::performance))
-        .route("/admin/workflows/cleanup", post(many::clean))
-        .route("/webhooks", post(webhooks::register));
+    let also = Routes::new()
+        .get("/metrics/performance", Right::View, many::performance)
+        .post("/admin/workflows/cleanup", Right::Admin, many::clean)
+        .post("/webhooks", Right::Admin, webhooks::register);
     let api = api.merge(also.clone()).nest("/workflows", also);
-    Router::new()
-        .route("/health", get(async || Json(serde_json::json!({ "status": "ok" }))))
-        .route("/openapi.json", get(openapi))
+    Routes::new()
+        .get("/health", Right::Public, health)
+        .get("/openapi.json", Right::Public, openapi)
         .nest("/api/v1", api)
 }

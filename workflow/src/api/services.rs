@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use requests::Refusal;
 use serde_json::{Value, json};
-use service::auth::{Principal, Role};
+use service::auth::Principal;
 use service::http::{Json, Path};
 
 use super::{Answer, App};
@@ -42,7 +42,6 @@ pub(super) async fn register(
     Path(name): Path<String>,
     Json(service): Json<Service>,
 ) -> Answer {
-    principal.need(Role::Admin)?;
     service.check(&name)?;
     let now = app.clock.now();
     let stored = app.store.write(move |tx| {
@@ -57,7 +56,6 @@ pub(super) async fn register(
 }
 
 pub(super) async fn remove(State(app): State<Arc<App>>, principal: Principal, Path(name): Path<String>) -> Answer {
-    principal.need(Role::Admin)?;
     let removed = app.store.write(move |tx| {
         if services::remove(tx, &principal.tenant, &name)? {
             return Ok(json!({ "removed": name }));

@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderValue, Method};
 use requests::checks::hash_of;
 use serde::Deserialize;
 use serde_json::json;
-use service::auth::{Principal, Role};
+use service::auth::Principal;
 use service::http::{ApiError, Json};
 
 use super::App;
@@ -39,7 +39,6 @@ pub(super) async fn register(
     principal: Principal,
     Json(webhook): Json<Webhook>,
 ) -> Result<Response, ApiError> {
-    principal.need(Role::Admin)?;
     let name = format!("workflow-{}", &hash_of(&webhook.url)[..16]);
     let destination = json!({
         "name": name,

@@ -9,7 +9,7 @@ use requests::Refusal;
 use requests::checks::{check_json, is_short, take_key};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::auth::{Principal, Role};
+use service::auth::Principal;
 use service::http::{ApiError, Json, Path, Query};
 use uuid::Uuid;
 
@@ -28,7 +28,6 @@ pub(super) async fn start(
     headers: HeaderMap,
     Json(body): Json<Value>,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    principal.need(Role::Operator)?;
     app.need_room()?;
     let mut key = None;
     take_key(&headers, &mut key)?;
@@ -111,12 +110,10 @@ pub(super) async fn cancel(
         serde_json::from_slice(&body).map_err(|error| Refusal::invalid("body", error.to_string()))?
     };
     let reason = reason(body.reason)?;
-    principal.need(Role::Operator)?;
     change(&app, principal, id, None, move |_| Event::Cancelled(reason.clone())).await
 }
 
 pub(super) async fn retry(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
-    principal.need(Role::Operator)?;
     change(&app, principal, id, None, |_| Event::Retried(None)).await
 }
 
@@ -125,7 +122,6 @@ pub(super) async fn retry_step(
     principal: Principal,
     Path((id, step)): Path<(String, String)>,
 ) -> Answer {
-    principal.need(Role::Operator)?;
     change(&app, principal, id, Some(step), |step| Event::Retried(Some(step))).await
 }
 
@@ -134,7 +130,6 @@ pub(super) async fn skip_step(
     principal: Principal,
     Path((id, step)): Path<(String, String)>,
 ) -> Answer {
-    principal.need(Role::Operator)?;
     change(&app, principal, id, Some(step), Event::Skipped).await
 }
 
@@ -154,12 +149,12 @@ pub(super) async fn decide(
 ) -> Answer {
     let (engine, owner) = (Arc::clone(&app.engine), principal.tenant.clone());
     let (workflow, name) = (id.clone(), step.clone());
-    let role = app
+    let right = app
         .store
         .read(move |tx| workflows::decider(&engine, tx, &owner, &workflow, &name));
-    principal.need(role.await?)?;
+    principal.need(right.await?)?;
     check_json("data", &body.data, INPUT_MAX)?;
-    let by = principal.tenant.clone();
+    let by = principal.name.clone();
     change(&app, principal, id, Some(step), move |step| Event::Decided {
         step,
         option: body.decision.clone(),

@@ -1,7 +1,7 @@
 //! Workflow documents, ready for use.
 
 use expr::{Condition, Template};
-use service::auth::Role;
+use service::auth::Right;
 
 /// Most steps of a workflow.
 pub(crate) const STEPS_MAX: usize = 200;
@@ -56,7 +56,7 @@ pub(crate) enum Kind {
     },
     /// Waits for a person. Any option but the first one means that the step fails.
     Person {
-        role: Role,
+        right: Right,
         options: Vec<String>,
         timeout_ms: i64,
     },

@@ -7,7 +7,7 @@ use requests::Refusal;
 use requests::checks::{KEY_MAX, check_json, check_name, date, is_line, is_short};
 use serde::Deserialize;
 use serde_json::Value;
-use service::auth::Role;
+use service::auth::Right;
 
 use super::document::{
     Call, Compensation, DOCUMENT_MAX, Definition, Kind, STEPS_MAX, Step, Time, Trigger, Until, Work,
@@ -138,23 +138,11 @@ impl Place<'_> {
     /// Reads `300s`, `5m`, `24h`, `30d` or a number of seconds.
     fn duration(&self, field: &str, given: Option<&Value>, usual_ms: i64) -> Result<i64, Refusal> {
         let Some(given) = given else { return Ok(usual_ms) };
-        let (number, unit_ms) = match given {
-            Value::String(text) => {
-                let text = text.trim();
-                let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
-                let unit = match &text[digits.len()..] {
-                    "ms" => Some(1.0),
-                    "" | "s" => Some(1e3),
-                    "m" | "min" => Some(60e3),
-                    "h" => Some(3_600e3),
-                    "d" => Some(86_400e3),
-                    _ => None,
-                };
-                (digits.trim().parse::<f64>().ok(), unit)
-            }
-            number => (number.as_f64(), Some(1e3)),
+        let ms = match given {
+            Value::String(text) => text::time::duration_ms(text),
+            number => number.as_f64().map(|sec| sec * 1e3),
         };
-        match number.zip(unit_ms).map(|(number, unit_ms)| number * unit_ms) {
+        match ms {
             #[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
             Some(ms) if ms >= 1.0 && ms <= TIME_MAX_MS as f64 => Ok(ms as i64),
             _ => self.refuse(
@@ -326,10 +314,10 @@ impl StepText {
                 if options.is_empty() || options.len() > 20 || !options.iter().all(|option| is_line(option, 100)) {
                     return place.refuse("options", "expected 1 to 20 short texts");
                 }
-                let roles = [Role::Operator, Role::Customer, Role::Admin];
+                let rights = [Right::Operate, Right::ChangeOwn, Right::Admin];
                 let names = ["operator", "customer", "admin"];
                 Kind::Person {
-                    role: roles[place.one_of("role", self.role.as_ref(), &names)?],
+                    right: rights[place.one_of("role", self.role.as_ref(), &names)?],
                     options,
                     timeout_ms: place.duration("timeout", self.timeout.as_ref(), 30 * DAY_MS)?,
                 }

@@ -21,7 +21,7 @@
 
 pub use in_process::InProcess;
 pub use login::Login;
-pub use rabbit::{ConfigError, DEFAULT_URL, Rabbit, serve_with_rabbit, with_rabbit};
+pub use rabbit::{ConfigError, DEFAULT_PASSWORDS, DEFAULT_URL, Rabbit, serve_with_rabbit, with_rabbit};
 
 use std::fmt;
 

@@ -5,6 +5,7 @@ use jobs::DbError;
 use jobs::db::Row;
 use serde::Serialize;
 use serde_json::Value;
+use text::hex;
 
 use crate::Refusal;
 use crate::stored::text;
@@ -118,12 +119,6 @@ pub fn take_key(headers: &HeaderMap, option: &mut Option<String>) -> Result<(), 
 pub fn hash_of(request: &impl Serialize) -> String {
     let hash = ring::digest::digest(&ring::digest::SHA256, text(request).as_bytes());
     hex(hash.as_ref())
-}
-
-/// Bytes as hexadecimal digits.
-#[must_use]
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Reads a date or a time, in Unix milliseconds.

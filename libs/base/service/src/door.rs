@@ -17,6 +17,8 @@ use std::ops::RangeInclusive;
 use clap::Args;
 use http::StatusCode;
 
+use crate::auth::SecurityArgs;
+
 /// Default port of HTTP.
 const HTTP_PORT: u16 = 80;
 /// Default port of HTTPS.
@@ -44,6 +46,22 @@ pub struct DoorArgs {
     /// In a container: the address and port of its host that lead here (compose sets it)
     #[arg(long, env = "PUBLISHED", value_parser = Published::parse, value_name = "ADDRESS:PORT")]
     pub published: Option<Published>,
+
+    /// Keys and certificates.
+    #[command(flatten)]
+    pub security: SecurityArgs,
+}
+
+impl DoorArgs {
+    /// Warns if other machines can reach a server at `ip` without a key, unless the user has chosen that.
+    pub fn warn_if_open(&self, ip: IpAddr) {
+        let ip = self.published.as_ref().map_or(ip, |published| published.ip);
+        if self.security.secure.is_none() && !ip.to_canonical().is_loopback() {
+            tracing::warn!(
+                "other machines can reach this server, and it asks for no key: SECURE=1 closes it (docs/security.md), SECURE=0 ends this warning"
+            );
+        }
+    }
 }
 
 /// An entry of `HOSTS`: a name, or the origin of a page.
@@ -342,7 +360,9 @@ fn host_and_port(text: &[u8]) -> Option<(&[u8], Option<u16>)> {
     is_whole.then_some((host.strip_suffix(b".").unwrap_or(host), port))
 }
 
-fn leads_here(host: &[u8]) -> bool {
+/// Whether `host[:port]` always means this machine.
+#[must_use]
+pub fn leads_here(host: &[u8]) -> bool {
     host_and_port(host).is_some_and(|(host, _)| is_loopback_host(host))
 }
 
@@ -398,6 +418,7 @@ mod tests {
     fn door(hosts: &str) -> Door {
         let hosts = hosts.split(',').filter(|host| !host.is_empty());
         let args = DoorArgs {
+            security: Default::default(),
             hosts: hosts.map(|host| Known::parse(host).unwrap()).collect(),
             published: None,
         };
@@ -594,6 +615,7 @@ mod tests {
         assert_eq!(default_gateway(""), None);
         let with = |published: &str| {
             let args = DoorArgs {
+                security: Default::default(),
                 hosts: Vec::new(),
                 published: Some(Published::parse(published).unwrap()),
             };

@@ -2,7 +2,7 @@
 
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
 use rlimit::{INFINITY, Resource, increase_nofile_limit};
@@ -29,7 +29,8 @@ pub fn create_private(path: &Path) -> io::Result<()> {
         .map(drop)
 }
 
-/// Writes a new file that only its owner can read. After a crash it is there as a whole or not at all.
+/// Writes a new file that only its owner can read. After a crash it is there as a whole or not at all. If it replaces a
+/// file, it gets the owner and permissions of that one, so that the same services can read it.
 ///
 /// # Errors
 /// What the system says.
@@ -43,6 +44,10 @@ pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
         _ => create_private(unfinished)?,
     }
     std::fs::write(unfinished, text)?;
+    if let Ok(old) = path.metadata() {
+        std::os::unix::fs::chown(unfinished, Some(old.uid()), Some(old.gid()))?;
+        std::fs::set_permissions(unfinished, old.permissions())?;
+    }
     File::open(unfinished)?.sync_all()?;
     std::fs::rename(unfinished, path)?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());

@@ -5,7 +5,8 @@
 //!
 //! - [`settings`]: each setting is an environment variable and a flag, checked at start. An error names the value and
 //!   what was expected.
-//! - [`auth`]: who sends a request. [`bucket`]: how many somebody may send.
+//! - [`auth`]: who sends a request, and what they may do. [`tls`]: certificates.
+//! - [`bucket`]: how many somebody may send.
 //! - [`secrets`]: settings that can come from files and are never shown.
 //! - [`door`]: what a browser may do here on behalf of other pages (`HOSTS`).
 //! - [`clock`]: wall-clock time, passed to the code that depends on it.
@@ -46,3 +47,4 @@ pub use mimalloc::MiMalloc as Allocator;
 pub use program::Running;
 pub use shutdown::Shutdown;
 pub use tasks::{Heartbeat, Tasks};
+pub use tls;

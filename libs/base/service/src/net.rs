@@ -1,7 +1,7 @@
 //! Opens ports, with helpful errors.
 
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::net::TcpListener;
 
@@ -49,6 +49,27 @@ pub async fn bind(service: &str, addr: SocketAddr, remedy: &str) -> Result<TcpLi
             },
         }
     })
+}
+
+/// The URL at which this machine reaches a server that listens on `addr`.
+#[must_use]
+pub fn own_url(addr: SocketAddr) -> String {
+    let ip = match addr.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
+        ip => ip,
+    };
+    format!("http://{}", SocketAddr::new(ip, addr.port()))
+}
+
+/// The network that counts as one client: a single IPv4 address, or an IPv6 /64, because an IPv6 customer can choose
+/// any address in it.
+#[must_use]
+pub fn client_network(client: IpAddr) -> IpAddr {
+    match client.to_canonical() {
+        IpAddr::V4(ip) => IpAddr::V4(ip),
+        IpAddr::V6(ip) => IpAddr::V6(Ipv6Addr::from_bits(ip.to_bits() & (u128::MAX << 64))),
+    }
 }
 
 #[cfg(test)]

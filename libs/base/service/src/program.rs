@@ -1,16 +1,17 @@
 //! The common `main` of every program.
 
 use std::future::Future;
-use std::io::{Read, Write};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use http_client::{Client, Credentials, Options};
 use tokio::net::TcpListener;
 
+use crate::door::DoorArgs;
 use crate::secrets::hide_passwords;
 use crate::settings::{CommonArgs, SettingError};
 use crate::{Shutdown, logging, net, settings, wrap};
@@ -37,6 +38,11 @@ pub trait Program: Parser {
 
     /// The address to listen on, for servers.
     fn listen(&self) -> Option<SocketAddr>;
+
+    /// Who is let in, for servers.
+    fn door(&self) -> Option<&DoorArgs> {
+        None
+    }
 
     /// The default of `WORKER_THREADS` on a machine with this many processors.
     #[must_use]
@@ -65,14 +71,17 @@ where
         settings::exit_with("this program does not listen")
     };
     if config.common().check_health {
-        return match check_health(addr) {
+        return match check_health(addr, config.door()) {
             Ok(()) => ExitCode::SUCCESS,
-            Err(error) => fail(&format!("{} on {addr} is not ready: {error}", C::NAME)),
+            Err(error) => fail(&format!("{} on {addr} is not ready: {error:#}", C::NAME)),
         };
     }
     start(config, |config, shutdown| async move {
         let listener = net::bind(C::NAME, addr, "choose another with LISTEN (--listen ADDRESS:PORT)").await?;
         announce(C::NAME, &listener);
+        if let Some(door) = config.door() {
+            door.warn_if_open(addr.ip());
+        }
         run(config, listener, shutdown).await
     })
 }
@@ -94,7 +103,11 @@ where
     F: FnOnce(C, Shutdown) -> Fut,
     Fut: Future<Output = anyhow::Result<()>>,
 {
-    if let Err(error) = config.validate().and_then(|()| logging::init(config.common())) {
+    let security = config.door().map_or(Ok(()), |door| door.security.validate());
+    if let Err(error) = security
+        .and_then(|()| config.validate())
+        .and_then(|()| logging::init(config.common()))
+    {
         settings::exit_with(&error.to_string());
     }
     let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
@@ -148,28 +161,22 @@ fn fail(message: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Sends `GET /ready` to a server on this machine. It uses plain blocking I/O, because a container's health check
-/// should start fast.
-fn check_health(listen: SocketAddr) -> Result<(), String> {
-    let ip = match listen.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
-        ip => ip,
+/// Sends `GET /ready` to the server on this machine that has the same settings.
+fn check_health(listen: SocketAddr, door: Option<&DoorArgs>) -> anyhow::Result<()> {
+    let tls = door
+        .map(|door| door.security.tls.load())
+        .transpose()?
+        .unwrap_or_default();
+    let credentials = Credentials {
+        authorization: None,
+        tls: tls.to_itself(),
     };
-    let ask = || -> std::io::Result<String> {
-        let mut stream = TcpStream::connect_timeout(&SocketAddr::new(ip, listen.port()), HEALTH_TIMEOUT)?;
-        stream.set_read_timeout(Some(HEALTH_TIMEOUT))?;
-        stream.set_write_timeout(Some(HEALTH_TIMEOUT))?;
-        stream.write_all(b"GET /ready HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.take(64 * 1024).read_to_string(&mut answer)?;
-        Ok(answer)
-    };
-    let answer = ask().map_err(|error| error.to_string())?;
-    let status = answer.split(' ').nth(1).unwrap_or_default();
-    if status == "200" {
+    let client = Client::new(&credentials, Options::new(HEALTH_TIMEOUT, HEALTH_TIMEOUT));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async {
+        let answer = client.get(format!("{}/ready", net::own_url(listen))).send().await?;
+        let is_ready = answer.status().is_success();
+        anyhow::ensure!(is_ready, "{}", String::from_utf8_lossy(&answer.bytes().await?));
         Ok(())
-    } else {
-        Err(answer.lines().last().unwrap_or_default().to_owned())
-    }
+    })
 }

@@ -19,6 +19,34 @@ const FILE_SUFFIX: &str = "_FILE";
 /// The replacement for a password.
 const HIDDEN: &str = "***";
 
+/// The one file that may hold bytes that are no text.
+const RANDOM_BYTES_VARIABLE: &str = "SECRET_FILE";
+
+/// Shortest secret of an installation, in bytes.
+pub(crate) const RANDOM_BYTES_MIN: usize = 32;
+
+/// How our API keys, session cookies and log-in links begin.
+pub const KEY_PREFIX: &str = "dd_";
+
+/// Longer words with that beginning are taken for keys. Real ones have more than 80 characters.
+const KEY_MIN_CHARS: usize = 48;
+
+/// A secret setting, which `Debug` does not show.
+#[derive(Clone)]
+pub struct Hidden(pub String);
+
+impl From<String> for Hidden {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
+impl std::fmt::Debug for Hidden {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(HIDDEN)
+    }
+}
+
 /// Errors about secret files. Each matters only for commands that have the setting.
 #[derive(Debug, Default)]
 pub(crate) struct SecretErrors(Vec<(Id, SettingError)>);
@@ -89,7 +117,7 @@ fn read(arg: &Arg, variable: &str) -> Result<String, SettingError> {
             "a file only when the other is not set",
         ));
     }
-    secret_in(Path::new(&path)).map_err(|why| {
+    secret_in(Path::new(&path), variable == RANDOM_BYTES_VARIABLE).map_err(|why| {
         let holds = arg.get_help().map(ToString::to_string).unwrap_or_default();
         SettingError::new(
             variable,
@@ -100,14 +128,23 @@ fn read(arg: &Arg, variable: &str) -> Result<String, SettingError> {
 }
 
 /// Reads a secret's file. A line end that editors and `echo` add is removed.
-fn secret_in(path: &Path) -> Result<String, String> {
-    let mut text = String::new();
+/// With `may_be_binary`, bytes that are no text become hexadecimal digits.
+///
+/// # Errors
+/// Why the file cannot be used.
+pub fn secret_in(path: &Path, may_be_binary: bool) -> Result<String, String> {
+    let mut bytes = Vec::new();
     let file = File::open(path).map_err(|error| error.to_string())?;
-    let read = file.take(SECRET_MAX_BYTES + 1).read_to_string(&mut text);
+    let read = file.take(SECRET_MAX_BYTES + 1).read_to_end(&mut bytes);
     read.map_err(|error| error.to_string())?;
-    if text.len() as u64 > SECRET_MAX_BYTES {
+    if bytes.len() as u64 > SECRET_MAX_BYTES {
         return Err(format!("more than {SECRET_MAX_BYTES} bytes"));
     }
+    let text = match String::from_utf8(bytes) {
+        Ok(text) => text,
+        Err(error) if may_be_binary && error.as_bytes().len() >= RANDOM_BYTES_MIN => text::hex(error.as_bytes()),
+        Err(_) => return Err("stream did not contain valid UTF-8".to_owned()),
+    };
     // Windows editors put a byte-order mark first.
     let secret = text.strip_prefix('\u{feff}').unwrap_or(&text);
     let secret = secret.strip_suffix('\n').unwrap_or(secret);
@@ -118,9 +155,24 @@ fn secret_in(path: &Path) -> Result<String, String> {
     Ok(secret.to_owned())
 }
 
-/// Replaces each password in a URL by `***`.
+/// Replaces each password in a URL, and each of our keys, by `***`.
 #[must_use]
 pub fn hide_passwords(text: &str) -> Cow<'_, str> {
+    let text = hide_in_urls(text);
+    if !text.contains(KEY_PREFIX) {
+        return text;
+    }
+    let is_outside = |c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c);
+    let mut shown = String::new();
+    for piece in text.split_inclusive(is_outside) {
+        let word = piece.trim_end_matches(is_outside);
+        let is_key = word.starts_with(KEY_PREFIX) && word.len() > KEY_MIN_CHARS;
+        shown.extend([if is_key { HIDDEN } else { word }, &piece[word.len()..]]);
+    }
+    shown.into()
+}
+
+fn hide_in_urls(text: &str) -> Cow<'_, str> {
     const SCHEME_END: &str = "://";
     let mut parts = text.split(SCHEME_END);
     let mut shown = parts.next().unwrap_or_default().to_owned();
@@ -151,6 +203,15 @@ fn password(url: &str) -> Option<(&str, &str)> {
     let is_port = port.len() < password.len() && port.parse::<u16>().is_ok();
     let in_path = user.contains(['/', '?', '#']);
     (!is_port && !in_path).then_some((user, host))
+}
+
+/// A path for a log. The last part of a workflow's callback URL is its only proof, and is left out.
+#[must_use]
+pub fn without_callback_token(path: &str) -> &str {
+    let call_and_token = path
+        .strip_prefix("/api/v1/workflows/callbacks/")
+        .and_then(|rest| rest.split_once('/'));
+    call_and_token.map_or(path, |(_, token)| &path[..path.len() - token.len()])
 }
 
 #[cfg(test)]
@@ -203,10 +264,14 @@ mod tests {
             (b"\xff", Err("stream did not contain valid UTF-8")),
         ] {
             std::fs::write(&path, bytes).unwrap();
-            assert_eq!(secret_in(&path).as_deref().map_err(String::as_str), secret, "{bytes:?}");
+            assert_eq!(
+                secret_in(&path, false).as_deref().map_err(String::as_str),
+                secret,
+                "{bytes:?}"
+            );
         }
         std::fs::write(&path, vec![b'x'; 65_537]).unwrap();
-        assert!(secret_in(&path).unwrap_err().contains("65536 bytes"));
-        assert!(secret_in(folder.path()).is_err() && secret_in(&folder.path().join("none")).is_err());
+        assert!(secret_in(&path, false).unwrap_err().contains("65536 bytes"));
+        assert!(secret_in(folder.path(), false).is_err() && secret_in(&folder.path().join("none"), false).is_err());
     }
 }

@@ -48,6 +48,12 @@ impl SettingError {
     }
 }
 
+impl From<tls::FileError> for SettingError {
+    fn from(error: tls::FileError) -> Self {
+        Self(error.to_string())
+    }
+}
+
 /// How log lines look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {

@@ -70,6 +70,16 @@ impl Readiness {
         self.status == "ready"
     }
 
+    /// The body of `/ready`. Errors name addresses and files, so only some may see the checks.
+    #[must_use]
+    pub fn json(&self, with_checks: bool) -> String {
+        if with_checks {
+            serde_json::to_string(self).unwrap_or_default()
+        } else {
+            serde_json::json!({ "status": self.status }).to_string()
+        }
+    }
+
     /// The status of answers that tell it.
     #[must_use]
     pub fn status_code(&self) -> StatusCode {

@@ -17,6 +17,7 @@
 
 mod decode;
 mod error;
+mod hex;
 mod lines;
 pub mod time;
 mod utf16;
@@ -24,6 +25,7 @@ mod utf16;
 pub use self::decode::{decode, plain, read_all, reader};
 pub use self::error::TextError;
 pub use self::lines::{Line, Lines, with_line_feeds};
+pub use hex::hex;
 
 #[cfg(test)]
 mod tests;

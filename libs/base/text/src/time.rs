@@ -129,6 +129,22 @@ pub fn civil(days: u64) -> (u64, u64, u64) {
     (era * 400 + year_of_era + u64::from(month <= 2), month, day)
 }
 
+/// Reads `500ms`, `300s`, `5m`, `24h`, `30d` or a number of seconds, as milliseconds. The caller checks the range.
+#[must_use]
+pub fn duration_ms(text: &str) -> Option<f64> {
+    let text = text.trim();
+    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
+    let unit_ms = match &text[digits.len()..] {
+        "ms" => 1.0,
+        "" | "s" => 1e3,
+        "m" | "min" => 60e3,
+        "h" => 3_600e3,
+        "d" => 86_400e3,
+        _ => return None,
+    };
+    Some(digits.trim().parse::<f64>().ok()? * unit_ms)
+}
+
 #[cfg(test)]
 mod tests {
     use super::{civil, common_log, rfc3339, show};

@@ -1,7 +1,7 @@
 //! The results of a batch: one per operation, typed by what the operation was.
 
+use http_client::StatusCode;
 use kv_api::{BatchOp, CasAnswer, Item, LockAnswer, OkAnswer, PutAnswer, RawValue, Version};
-use reqwest::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

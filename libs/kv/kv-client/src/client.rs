@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use http_client::{Credentials, Method};
 use kv_api::{
     BatchOp, CasAnswer, CasBody, Item, MAX_BATCH_OPS, MAX_SCAN_LIMIT, NamedBatchBody, NamedOp, OkAnswer, PutAnswer,
     PutBody, RawValue, RequestName, ScanAnswer, Version, check_key, encode_key,
 };
-use reqwest::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::to_raw_value;
@@ -120,10 +120,18 @@ impl Kv {
     /// can be made, the client tries the next. This does not connect yet.
     ///
     /// # Errors
-    /// [`KvError::Invalid`] for anything but http URLs.
+    /// [`KvError::Invalid`] for anything but http and https URLs.
     pub fn new(base_url: &str, options: Options) -> Result<Self, KvError> {
+        Self::with_credentials(base_url, options, &Credentials::default())
+    }
+
+    /// Like [`Self::new`], for a KV that asks for a key or a certificate.
+    ///
+    /// # Errors
+    /// Like [`Self::new`].
+    pub fn with_credentials(base_url: &str, options: Options, credentials: &Credentials) -> Result<Self, KvError> {
         Ok(Self {
-            transport: Transport::new(base_url, options)?,
+            transport: Transport::new(base_url, options, credentials)?,
         })
     }
 

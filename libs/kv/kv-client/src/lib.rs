@@ -31,6 +31,7 @@ pub const DEFAULT_URL: &str = "http://127.0.0.1:9000";
 pub use batch::OpResult;
 pub use client::{BadItem, Kv, Page, Put, PutOptions, Swap, Versioned, key_of};
 pub use error::KvError;
+pub use http_client::{Credentials, bearer};
 pub use kv_api::{BatchOp, RawValue, Version};
 pub use lock::{Acquired, Held, LockGuard};
 pub use options::Options;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use http_client::Method;
 use kv_api::{LockAnswer, OkAnswer, Token, check_key, check_name, encode_key, ttl_ms};
-use reqwest::Method;
 
 use crate::{Kv, KvError};
 

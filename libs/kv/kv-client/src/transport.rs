@@ -5,16 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use http_client::{Client, Credentials, Error, Method, Response, StatusCode, Url};
 use kv_api::{ErrorBody, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
-use reqwest::{Method, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trace::{Context, Kind, Span};
 
 use crate::{KvError, Options};
-
-/// Idle connections are closed after this time, so that connections to a replaced kvfront disappear.
-const IDLE_CONNECTION: Duration = Duration::from_secs(20);
 
 /// A stream without data for this long counts as broken: the server sends a sign of life every 10 s.
 const STREAM_SILENCE: Duration = Duration::from_secs(25);
@@ -53,9 +50,9 @@ pub(crate) struct Answer {
 
 #[derive(Debug)]
 pub(crate) struct Transport {
-    http: reqwest::Client,
+    http: Client,
     /// For answers without an end.
-    streams: reqwest::Client,
+    streams: Client,
     /// Without trailing slash.
     bases: Vec<String>,
     /// Index of the kvfront that took the last connection.
@@ -65,7 +62,7 @@ pub(crate) struct Transport {
 
 impl Transport {
     /// `base_urls`: one or more `http://host:port`, separated by commas.
-    pub(crate) fn new(base_urls: &str, options: Options) -> Result<Arc<Self>, KvError> {
+    pub(crate) fn new(base_urls: &str, options: Options, credentials: &Credentials) -> Result<Arc<Self>, KvError> {
         let bases = base_urls
             .split(',')
             .map(str::trim)
@@ -77,20 +74,16 @@ impl Transport {
                 "KV URL {base_urls:?} is empty; one or more http://host:port, separated by commas, are expected"
             )));
         }
-        let client = || {
-            reqwest::Client::builder()
-                // The KV is inside the network, so ignore a proxy from the environment.
-                .no_proxy()
-                .redirect(reqwest::redirect::Policy::none())
-                .retry(reqwest::retry::never())
-                .connect_timeout(options.connect_timeout)
-                .pool_max_idle_per_host(options.max_idle_connections)
-                .pool_idle_timeout(IDLE_CONNECTION)
-                .tcp_nodelay(true)
+        let limits = http_client::Options {
+            max_idle_connections: options.max_idle_connections,
+            ..http_client::Options::new(options.connect_timeout, options.request_timeout)
         };
-        let cannot = |error| KvError::invalid(format!("the HTTP client cannot be built: {}", chain(&error)));
-        let http = client().timeout(options.request_timeout).build().map_err(cannot)?;
-        let streams = client().read_timeout(STREAM_SILENCE).build().map_err(cannot)?;
+        let endless = http_client::Options {
+            timeout: STREAM_SILENCE,
+            is_streaming: true,
+            ..limits
+        };
+        let (http, streams) = (Client::new(credentials, limits), Client::new(credentials, endless));
         Ok(Arc::new(Self {
             http,
             streams,
@@ -211,7 +204,7 @@ impl Transport {
             let mut request = self.http.request(method.clone(), format!("{base}{path}"));
             if let Some(body) = &body {
                 request = request
-                    .header(reqwest::header::CONTENT_TYPE, "application/json")
+                    .header(http_client::header::CONTENT_TYPE, "application/json")
                     .body(body.clone());
             }
             if let Some(name) = attempt.name {
@@ -228,15 +221,11 @@ impl Transport {
             match request.send().await {
                 Ok(response) => {
                     self.preferred.store(index, Ordering::Relaxed);
-                    return self.read(effect, response, what).await;
+                    return self.read(effect, response, path, what).await;
                 }
-                Err(error) if error.is_connect() => {
-                    unreachable.push(format!("{base}: {}", chain(&error.without_url())));
-                }
-                Err(error) if error.is_builder() => {
-                    return Err(KvError::invalid(format!("{what}: {}", chain(&error.without_url()))));
-                }
-                Err(error) => return Err(lost(effect, what, base, &error.without_url())),
+                Err(Error::Connect(why)) => unreachable.push(format!("{base}: {why}")),
+                Err(Error::Invalid(why)) => return Err(KvError::invalid(format!("{what}: {why}"))),
+                Err(error) => return Err(lost(effect, what, base, &error)),
             }
         }
         Err(KvError::Unreachable {
@@ -245,7 +234,7 @@ impl Transport {
     }
 
     /// Requests `path` from one kvfront after the other until one answers, and returns its answer as a stream.
-    pub(crate) async fn stream(&self, path: &str) -> Result<reqwest::Response, KvError> {
+    pub(crate) async fn stream(&self, path: &str) -> Result<Response, KvError> {
         let what = named(&Method::GET, path);
         let first = self.preferred.load(Ordering::Relaxed);
         let mut last = None;
@@ -253,7 +242,7 @@ impl Transport {
             let base = &self.bases[(first + step) % self.bases.len()];
             let error = match self.streams.get(format!("{base}{path}")).send().await {
                 Ok(response) if response.status().is_success() => return Ok(response),
-                Ok(response) => match self.read(Effect::Read, response, &what).await {
+                Ok(response) => match self.read(Effect::Read, response, path, &what).await {
                     // This kvfront has too many watchers or is not ready; another one may be.
                     Err(error) if error.is_retryable() => error,
                     Err(error) => return Err(error),
@@ -263,7 +252,7 @@ impl Transport {
                         return Err(KvError::Rejected { status, detail });
                     }
                 },
-                Err(error) => lost(Effect::Read, &what, base, &error.without_url()),
+                Err(error) => lost(Effect::Read, &what, base, &error),
             };
             last = Some(error);
         }
@@ -275,32 +264,24 @@ impl Transport {
         self.options.max_answer_bytes
     }
 
-    async fn read(&self, effect: Effect, mut response: reqwest::Response, what: &str) -> Result<Answer, KvError> {
+    async fn read(&self, effect: Effect, response: Response, path: &str, what: &str) -> Result<Answer, KvError> {
         let status = response.status();
-        let mut body = Vec::new();
-        loop {
-            match response.chunk().await {
-                Ok(Some(chunk)) if body.len() + chunk.len() <= self.options.max_answer_bytes => {
-                    body.extend_from_slice(&chunk);
-                }
-                Ok(Some(_)) => {
-                    let limit = self.options.max_answer_bytes;
-                    return Err(KvError::decode(
-                        what,
-                        format_args!("the answer is longer than {limit} bytes"),
-                    ));
-                }
-                Ok(None) => break,
-                Err(error) => return Err(lost(effect, what, "while the answer was coming", &error.without_url())),
-            }
+        let limit = self.options.max_answer_bytes;
+        let body = response.beginning(limit.saturating_add(1)).await;
+        let body = body.map_err(|error| lost(effect, what, "while the answer was coming", &error))?;
+        if body.len() > limit {
+            return Err(KvError::decode(
+                what,
+                format_args!("the answer is longer than {limit} bytes"),
+            ));
         }
         if status.is_success() || status == StatusCode::NOT_FOUND {
             return Ok(Answer { status, body });
         }
         // Some proxies quote the URL in their error pages.
         let text = String::from_utf8_lossy(&body);
-        let text = match response.url().query() {
-            Some(query) if !query.is_empty() => text.replace(query, "…"),
+        let text = match path.split_once('?') {
+            Some((_, query)) if !query.is_empty() => text.replace(query, "…"),
             _ => text.into_owned(),
         };
         Err(failure(effect, what, status, text.as_bytes()))
@@ -328,8 +309,8 @@ fn called(method: &Method, path: &str) -> Span {
 fn check_base(text: &str) -> Result<String, KvError> {
     let bad = |why: &str| KvError::invalid(format!("KV URL {text:?}: {why}; http://host:port is expected"));
     let url = Url::parse(text).map_err(|error| bad(&error.to_string()))?;
-    if url.scheme() != "http" {
-        return Err(bad("its scheme is not http"));
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err(bad("its scheme is not http or https"));
     }
     if url.host_str().is_none_or(str::is_empty) {
         return Err(bad("it has no host"));
@@ -344,13 +325,8 @@ fn check_base(text: &str) -> Result<String, KvError> {
 }
 
 /// The connection failed when the request may already have been sent.
-fn lost(effect: Effect, what: &str, place: &str, error: &reqwest::Error) -> KvError {
-    let why = if error.is_timeout() {
-        "no answer in time".to_owned()
-    } else {
-        chain(error)
-    };
-    let detail = format!("{what} ({place}): {why}");
+fn lost(effect: Effect, what: &str, place: &str, error: &Error) -> KvError {
+    let detail = format!("{what} ({place}): {error}");
     match effect {
         Effect::Read => KvError::Unavailable { detail },
         Effect::Write | Effect::NamedBatch => KvError::Unknown { detail },
@@ -377,20 +353,4 @@ pub(crate) fn failure(effect: Effect, what: &str, status: StatusCode, body: &[u8
         (_, Effect::Read) => KvError::Unavailable { detail },
         (_, Effect::Write | Effect::NamedBatch) => KvError::Unknown { detail },
     }
-}
-
-/// An error and its causes in one line.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(next) = cause {
-        let line = next.to_string();
-        // Wrappers often repeat the text of their cause.
-        if !text.ends_with(&line) {
-            text.push_str(": ");
-            text.push_str(&line);
-        }
-        cause = next.source();
-    }
-    text
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use http_client::Response;
 use kv_api::{RawValue, Version, WatchChange, WatchGap, encode_key};
-use reqwest::Response;
 use tokio::time::{Instant, sleep_until};
 
 use crate::transport::Transport;
@@ -98,7 +98,7 @@ impl Watch {
             match response.chunk().await {
                 Ok(Some(piece)) => lines.add(&piece, self.transport.max_answer_bytes())?,
                 Ok(None) => return Err(unavailable("it ended")),
-                Err(error) => return Err(unavailable(&error.without_url().to_string())),
+                Err(error) => return Err(unavailable(&error.to_string())),
             }
         }
     }

@@ -131,7 +131,10 @@ impl<'a> Bench<'a> {
             _data: None,
         };
         if let Some(url) = &args.url {
-            let running = Running::elsewhere(System::Ours(Ours::at(url)?), args.pids.clone());
+            let running = Running::elsewhere(
+                System::Ours(Ours::at(url, std::env::var("API_KEY").ok().as_deref())?),
+                args.pids.clone(),
+            );
             bench.systems.push((Target::Ours, running));
         } else {
             let data = data_folder(&args.dir)?;
@@ -232,7 +235,7 @@ impl<'a> Bench<'a> {
 
 async fn start(target: Target, args: &Args, data: &Path) -> anyhow::Result<Running> {
     match target {
-        Target::Ours => servers::ours(&programs(args)?, data).await,
+        Target::Ours => servers::ours(&programs(args)?, data, args.secure).await,
         Target::Etcd => servers::etcd(data, args.etcd_leader_only).await,
         Target::Redis => servers::redis(data).await,
     }

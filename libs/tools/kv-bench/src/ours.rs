@@ -21,15 +21,32 @@ const MAX_BODY_BYTES: usize = 16 << 20;
 pub(crate) struct Ours {
     /// `host:port`.
     pub(crate) authority: String,
+    /// The header with the API key, with its line end; empty without one.
+    key_header: String,
 }
 
 impl Ours {
+    pub(crate) fn new(authority: String, key: Option<&str>) -> Self {
+        let key_header = key
+            .map(|key| format!("authorization: Bearer {}\r\n", key.trim()))
+            .unwrap_or_default();
+        Self { authority, key_header }
+    }
+
+    /// The same kvfront with a new stored key, as an application would have. This one's key must be an administrator's.
+    pub(crate) async fn with_stored_key(&self) -> anyhow::Result<Self> {
+        let new = serde_json::json!({"name": "bench", "roles": ["kv:bench-"]}).to_string();
+        let made = self.connect(0).await?.call("POST", "/keys", &new).await?;
+        let made: serde_json::Value = serde_json::from_slice(&made)?;
+        Ok(Self::new(self.authority.clone(), made["key"].as_str()))
+    }
+
     /// The kvfront at `http://host:port`.
-    pub(crate) fn at(url: &str) -> anyhow::Result<Self> {
+    pub(crate) fn at(url: &str, key: Option<&str>) -> anyhow::Result<Self> {
         match url.strip_prefix("http://").map(|rest| rest.trim_end_matches('/')) {
-            Some(authority) if authority.contains(':') && !authority.contains('/') => Ok(Self {
-                authority: authority.to_owned(),
-            }),
+            Some(authority) if authority.contains(':') && !authority.contains('/') => {
+                Ok(Self::new(authority.to_owned(), key))
+            }
             _ => anyhow::bail!("--url {url}: http://host:port is expected"),
         }
     }
@@ -49,6 +66,7 @@ impl Connect for Ours {
             wire: Wire::connect(&self.authority).await?,
             authority: self.authority.clone(),
             request: String::new(),
+            key_header: self.key_header.clone(),
         })
     }
 }
@@ -57,6 +75,7 @@ impl Connect for Ours {
 #[derive(Debug)]
 pub(crate) struct OursClient {
     wire: Wire,
+    key_header: String,
     authority: String,
     /// The current request. The buffer is reused.
     request: String,
@@ -98,20 +117,21 @@ struct BatchResult {
 }
 
 impl OursClient {
-    /// Sends a request and returns the body of its answer, which must be a 200.
+    /// Sends a request and returns the body of its answer, which must be a 200 or 201.
     async fn call(&mut self, method: &str, path: &str, body: &str) -> Result<Bytes, OpError> {
         self.request.clear();
         // Writing to a String cannot fail.
         let _ = write!(
             self.request,
-            "{method} {path} HTTP/1.1\r\nhost: {}\r\ncontent-length: {}\r\n\r\n{body}",
+            "{method} {path} HTTP/1.1\r\nhost: {}\r\n{}content-length: {}\r\n\r\n{body}",
             self.authority,
+            self.key_header,
             body.len()
         );
         self.wire.send(self.request.as_bytes()).await?;
         let (status, length) = self.head().await?;
         let answer = self.wire.take(length).await?;
-        if status == 200 {
+        if matches!(status, 200 | 201) {
             return Ok(answer);
         }
         Err(OpError::Refused(clip(&format!(
@@ -269,8 +289,11 @@ mod tests {
 
     #[test]
     fn urls_name_host_and_port() {
-        assert_eq!(Ours::at("http://127.0.0.1:9000/").unwrap().authority, "127.0.0.1:9000");
-        assert!(Ours::at("https://127.0.0.1:9000").is_err());
-        assert!(Ours::at("127.0.0.1:9000").is_err());
+        assert_eq!(
+            Ours::at("http://127.0.0.1:9000/", None).unwrap().authority,
+            "127.0.0.1:9000"
+        );
+        assert!(Ours::at("https://127.0.0.1:9000", None).is_err());
+        assert!(Ours::at("127.0.0.1:9000", None).is_err());
     }
 }

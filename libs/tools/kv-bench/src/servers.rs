@@ -76,10 +76,17 @@ async fn is_ready(system: &System) -> Result<(), OpError> {
 }
 
 /// Starts three kvstores and a kvfront from the folder `programs`. Their other settings come from the environment.
-pub(crate) async fn ours(programs: &Path, data: &Path) -> anyhow::Result<Running> {
+pub(crate) async fn ours(programs: &Path, data: &Path, is_secure: bool) -> anyhow::Result<Running> {
+    let secret = is_secure.then(access::new_secret);
     let server = |name: &str, log: &str| {
         let mut command = Command::new(programs.join(name));
         command.env("LOG", "warn").args(["--listen", "127.0.0.1:0"]);
+        if let Some(secret) = &secret {
+            command
+                .env("SECURE", "1")
+                .env("SECRET", secret)
+                .env_remove("SECRET_FILE");
+        }
         (command, data.join(log).with_extension("log"))
     };
     let mut processes = Vec::new();
@@ -97,7 +104,13 @@ pub(crate) async fn ours(programs: &Path, data: &Path) -> anyhow::Result<Running
     let mut front = Process::start(&mut command, log)?;
     let authority = front.announced().await?;
     processes.push(front);
-    Running::when_ready(System::Ours(Ours { authority }), processes).await
+    let admin = secret.map(|secret| access::Secret::new(&secret).key(access::ADMIN, "default"));
+    let ours = Ours::new(authority, admin.as_deref());
+    let mut running = Running::when_ready(System::Ours(ours.clone()), processes).await?;
+    if is_secure {
+        running.system = System::Ours(ours.with_stored_key().await?);
+    }
+    Ok(running)
 }
 
 /// Starts a cluster of three etcds. Clients use all members, or only the leader.

@@ -72,6 +72,10 @@ pub(crate) enum Route {
     Direct,
     /// Our lb.
     Ours,
+    /// Our lb with SECURE=1, and a key in each request.
+    Secure,
+    /// Our lb with HTTPS towards the load generator. Needs openssl.
+    Tls,
     /// nginx.
     Nginx,
     /// HAProxy.
@@ -83,6 +87,8 @@ impl Route {
         match self {
             Self::Direct => "direct",
             Self::Ours => "ours",
+            Self::Secure => "secure",
+            Self::Tls => "tls",
             Self::Nginx => "nginx",
             Self::Haproxy => "haproxy",
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use serde::{Deserialize, Serialize};
 
-use crate::args::Args;
+use crate::args::{Args, Route};
 
 /// A script for wrk that prints the results as one line of JSON instead of a table for people. wrk gives times in
 /// microseconds.
@@ -53,7 +53,13 @@ pub(crate) struct WindowFigures {
 
 /// Sends requests to `url` for one window. Any unexpected answer is an error, because a rate that includes failures
 /// means nothing.
-pub(crate) fn window(args: &Args, url: &str, proxy: Option<u32>, answer_bytes: u32) -> anyhow::Result<WindowFigures> {
+pub(crate) fn window(
+    args: &Args,
+    via: Route,
+    url: &str,
+    proxy: Option<u32>,
+    answer_bytes: u32,
+) -> anyhow::Result<WindowFigures> {
     let mut script = tempfile::Builder::new().suffix(".lua").tempfile_in(&args.dir)?;
     script.write_all(SCRIPT.as_bytes())?;
     let run = |seconds: u32| -> anyhow::Result<WrkOutput> {
@@ -62,6 +68,9 @@ pub(crate) fn window(args: &Args, url: &str, proxy: Option<u32>, answer_bytes: u
         command
             .arg(format!("-c{}", args.connections))
             .arg(format!("-d{seconds}s"));
+        if via == Route::Secure {
+            command.arg(format!("-HAuthorization: Bearer dd_{:016}_{:072}", 0, 0));
+        }
         command.arg("-s").arg(script.path()).arg(url);
         let output = command.output().context("cannot start taskset and wrk")?;
         let text = String::from_utf8_lossy(&output.stdout);

@@ -50,9 +50,10 @@ fn measure(args: &Args) -> anyhow::Result<()> {
             for (via, proxy) in &proxies {
                 let addr = proxy.as_ref().map_or(backend.addr, |proxy| proxy.addr);
                 let pid = proxy.as_ref().map(Proxy::pid);
-                let url = format!("http://{addr}/{bytes}");
-                let measured =
-                    load::window(args, &url, pid, *bytes).with_context(|| format!("{} round {round}", via.name()))?;
+                let scheme = if *via == Route::Tls { "https" } else { "http" };
+                let url = format!("{scheme}://{addr}/{bytes}");
+                let measured = load::window(args, *via, &url, pid, *bytes)
+                    .with_context(|| format!("{} round {round}", via.name()))?;
                 let _ = writeln!(
                     std::io::stderr(),
                     "{bytes} bytes, round {round}/{}, {}: {:.0}/s",

@@ -91,7 +91,7 @@ impl Proxy {
         std::fs::create_dir_all(&own)?;
         let process = match via {
             Route::Direct => return Ok(None),
-            Route::Ours => ours(args, addr, backend.addr, &own)?,
+            Route::Ours | Route::Secure | Route::Tls => ours(via, args, addr, backend.addr, &own)?,
             Route::Nginx => {
                 let mut config = nginx_preamble(&own)?;
                 write!(
@@ -122,9 +122,26 @@ impl Proxy {
     }
 }
 
-fn ours(args: &Args, addr: SocketAddr, backend: SocketAddr, folder: &Path) -> anyhow::Result<Process> {
+fn ours(via: Route, args: &Args, addr: SocketAddr, backend: SocketAddr, folder: &Path) -> anyhow::Result<Process> {
     let mut command = pinned(&args.proxy_cpus, &lb_program(args)?);
     command.env("LOG", "warn").env("WORKER_THREADS", "1");
+    if via == Route::Secure {
+        command
+            .env("SECURE", "1")
+            .env("SECRET", "the backend of this benchmark checks no keys");
+    }
+    if via == Route::Tls {
+        let request =
+            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=lb -keyout key.pem -out cert.pem";
+        Command::new("openssl")
+            .args(request.split(' '))
+            .current_dir(folder)
+            .output()
+            .context("cannot start openssl")?;
+        command
+            .env("LB_CERT", folder.join("cert.pem"))
+            .env("LB_KEY", folder.join("key.pem"));
+    }
     command.args([
         "--listen",
         &addr.to_string(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use reqwest::{Client, StatusCode};
+use http_client::{Client, Credentials, Method, Options, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -12,6 +12,8 @@ use slo::Order;
 
 /// How long one answer may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for a request that may change something.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long connecting may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Orders per page. This is the largest page of a gateway.
@@ -51,13 +53,22 @@ impl Gateway {
     /// # Errors
     /// If the URL is not `http://host:port`.
     pub fn new(url: &str) -> anyhow::Result<Self> {
-        let parsed = reqwest::Url::parse(url).with_context(|| format!("URL {url:?}: http://host:port is expected"))?;
-        if parsed.scheme() != "http" {
+        Self::with_credentials(url, &Credentials::default())
+    }
+
+    /// Like [`Self::new`], for a closed installation.
+    ///
+    /// # Errors
+    /// Like [`Self::new`].
+    pub fn with_credentials(url: &str, credentials: &Credentials) -> anyhow::Result<Self> {
+        let parsed =
+            http_client::Url::parse(url).with_context(|| format!("URL {url:?}: http://host:port is expected"))?;
+        if !matches!(parsed.scheme(), "http" | "https") {
             bail!("URL {url:?}: http://host:port is expected");
         }
         let base = parsed.as_str().trim_end_matches('/').to_owned();
         Ok(Self {
-            client: client()?,
+            client: client(credentials, ANSWER_TIMEOUT),
             shown: hide_passwords(&base).into_owned(),
             base,
         })
@@ -151,18 +162,39 @@ impl Gateway {
             let text: String = String::from_utf8_lossy(&body).chars().take(300).collect();
             bail!("GET {}{path} was answered with {status}: {text}", self.shown);
         }
-        Ok(body.into())
+        Ok(body)
+    }
+
+    /// Sends a request, with a body unless that is null.
+    ///
+    /// # Errors
+    /// If there is no answer in time, or it is a refusal.
+    pub async fn call(&self, method: Method, path: &str, body: &Value) -> anyhow::Result<Value> {
+        let mut request = self
+            .client
+            .request(method, format!("{}{path}", self.base))
+            .timeout(CHANGE_TIMEOUT);
+        if !body.is_null() {
+            request = request.json(body);
+        }
+        let url = format!("{}{path}", self.shown);
+        let answer = request
+            .send()
+            .await
+            .with_context(|| format!("nobody answers at {url} (--url)"))?;
+        let (status, body) = (answer.status(), answer.json::<Value>().await);
+        if !status.is_success() {
+            bail!(
+                "{url} answered {status}: {}",
+                body.unwrap_or_default()["detail"].as_str().unwrap_or("nothing")
+            );
+        }
+        body.context(url)
     }
 }
 
 /// An HTTP client for short requests.
-///
-/// # Errors
-/// If the system cannot create one.
-pub fn client() -> anyhow::Result<Client> {
-    let builder = Client::builder()
-        .no_proxy()
-        .timeout(ANSWER_TIMEOUT)
-        .connect_timeout(CONNECT_TIMEOUT);
-    builder.build().context("no HTTP client can be made")
+#[must_use]
+pub fn client(credentials: &Credentials, timeout: Duration) -> Client {
+    Client::new(credentials, Options::new(CONNECT_TIMEOUT, timeout).with_redirects())
 }

@@ -1,6 +1,7 @@
 //! Tools for operators. Each tool has settings (`Args`, for clap) and a `main` that returns the exit code.
 //!
 //! - [`doctor`]: finds problems and says what to do.
+//! - [`keys`]: API keys. [`audit`]: the audit log. [`certs`]: certificates for TLS between services.
 //! - [`kv`]: the KV from the command line.
 //! - [`slo`]: checks service level objectives. [`slo_watch`]: requests, errors and percentiles per interval.
 //! - [`receive`]: a receiver of webhooks.
@@ -9,9 +10,12 @@
 //! - [`ports`]: where the services listen. [`compose`]: calls Compose. [`gateway`]: reads from a gateway. [`screen`]:
 //!   output.
 
+pub mod audit;
+pub mod certs;
 pub mod compose;
 pub mod doctor;
 pub mod gateway;
+pub mod keys;
 pub mod kv;
 mod pieces;
 pub mod ports;

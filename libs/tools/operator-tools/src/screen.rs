@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
 
+use serde_json::Value;
 use service::secrets::hide_passwords;
 use service::visible::{visible, visible_in_line};
 
@@ -100,4 +101,36 @@ fn write(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     out.flush()
+}
+
+/// Objects as a table with these fields as its columns. `at` and fields that end with `_at` are Unix seconds.
+#[must_use]
+pub fn table(items: &[Value], fields: &[&str]) -> String {
+    let cell = |item: &Value, field: &str| match &item[field] {
+        Value::Null => "-".to_owned(),
+        Value::String(text) if text.is_empty() => "-".to_owned(),
+        Value::String(text) => visible_in_line(text).into_owned(),
+        Value::Array(texts) => texts.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","),
+        time if field == "at" || field.ends_with("_at") => {
+            text::time::show(time.as_u64().unwrap_or(0).saturating_mul(1_000)).replace(".000", "")
+        }
+        other => other.to_string(),
+    };
+    let mut rows: Vec<Vec<String>> = vec![fields.iter().map(|field| field.to_uppercase()).collect()];
+    rows.extend(
+        items
+            .iter()
+            .map(|item| fields.iter().map(|field| cell(item, field)).collect()),
+    );
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let widths: Vec<_> = (0..fields.len()).map(width).collect();
+    let line = |row: &Vec<String>| {
+        let cells: Vec<_> = row
+            .iter()
+            .zip(&widths)
+            .map(|(cell, &width)| format!("{cell:width$}"))
+            .collect();
+        format!("{}\n", cells.join("  ").trim_end())
+    };
+    rows.iter().map(line).collect()
 }

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
-use reqwest::Method;
+use http_client::Method;
 use serde_json::{Value, json};
 use service::Shutdown;
+use service::auth::ClientArgs;
 use service::visible::visible_in_line as visible;
 
 use crate::ports::{self, PortBase};
@@ -38,6 +39,10 @@ pub struct Args {
     /// Where it is looked for.
     #[command(flatten)]
     port_base: PortBase,
+
+    /// The key and certificate for a closed installation.
+    #[command(flatten)]
+    pub client: ClientArgs,
 
     #[command(subcommand)]
     action: Action,
@@ -113,7 +118,7 @@ pub fn main(args: &Args) -> ExitCode {
 
 struct Api {
     url: String,
-    client: reqwest::Client,
+    client: http_client::Client,
 }
 
 /// The service has refused a request. Another try would not help.
@@ -124,11 +129,11 @@ struct Refused(String);
 impl Api {
     async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
         let request = self.client.request(method, format!("{}/api/v1{path}", self.url));
-        self.send(body.into_iter().fold(request, reqwest::RequestBuilder::json))
+        self.send(body.into_iter().fold(request, http_client::Request::json))
             .await
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder) -> anyhow::Result<Value> {
+    async fn send(&self, request: http_client::Request<'_>) -> anyhow::Result<Value> {
         let answer = request.send().await;
         let answer = answer.with_context(|| format!("no workflow service at {} (--url)", self.url))?;
         let status = answer.status();
@@ -243,7 +248,7 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let url = args.port_base.url(args.url.as_deref(), ports::LB)?;
     let api = Api {
         url: url.trim_end_matches('/').to_owned(),
-        client: reqwest::Client::builder().no_proxy().timeout(ANSWER_TIMEOUT).build()?,
+        client: crate::gateway::client(&args.client.credentials()?, ANSWER_TIMEOUT),
     };
     match &args.action {
         Action::Start { file, input, detach } => {

@@ -1,21 +1,21 @@
 //! Parses and checks the broker's URL at start, instead of at the first attempt to connect.
 
-use lapin::uri::{AMQPScheme, AMQPUri};
+use lapin::uri::AMQPUri;
 use service::secrets::hide_passwords;
 
 use crate::limits::HEARTBEAT_SEC;
 
+/// RabbitMQ's own, and that of `compose.yml`.
+pub const DEFAULT_PASSWORDS: [&str; 2] = ["guest", "drone"];
+
 /// Why a broker's URL cannot be used. Messages never show the password.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// TLS is not built in.
+    /// A closed installation must not leave its broker open.
     #[error(
-        "broker URL {url:?} asks for TLS, which this program does not speak; use amqp:// (through a tunnel if need be)"
+        "SECURE=1 does not accept the broker's default password: give the broker's user another one, and put it into the URL, RABBIT_PASS_FILE or RABBIT_PASS"
     )]
-    Tls {
-        /// The URL without its password.
-        url: String,
-    },
+    DefaultPassword,
     /// Not a URL that names an AMQP broker.
     #[error(
         "broker URL {url:?} is not usable: {reason}; expected amqp://host:port/vhost, with user:password@ before the host or in RABBIT_USER and RABBIT_PASS"
@@ -48,11 +48,6 @@ pub(crate) fn parse(url: &str) -> Result<AMQPUri, ConfigError> {
             malformed(reason)
         }
     })?;
-    if uri.scheme == AMQPScheme::AMQPS {
-        return Err(ConfigError::Tls {
-            url: without_password(url),
-        });
-    }
     let host = host_part(url);
     if host.is_empty() {
         return Err(malformed("the host is missing".into()));
@@ -155,13 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn tls_is_named_as_unsupported() {
-        let error = parse("amqps://user:secret@h").expect_err("no TLS");
-        assert_eq!(
-            error,
-            ConfigError::Tls {
-                url: "amqps://user:***@h".into()
-            }
-        );
+    fn tls_has_its_own_port() {
+        assert_eq!(parse("amqps://user:secret@h").unwrap().authority.port, 5671);
     }
 }

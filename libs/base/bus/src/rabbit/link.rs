@@ -8,17 +8,19 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use async_compat::Compat;
 use futures_util::StreamExt;
 use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
 use lapin::tcp::{AMQPUriTcpExt, AsyncTcpStream};
 use lapin::types::FieldTable;
-use lapin::uri::AMQPUri;
+use lapin::uri::{AMQPScheme, AMQPUri};
 use lapin::{BasicProperties, Channel, Confirmation, Connection, ConnectionProperties, Event};
+use service::tls::Tls;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::{error, info, warn};
 
-use super::topology;
+use super::{topology, tunnel};
 use crate::limits::{CLOSE_TIMEOUT, CONNECT_TIMEOUT, DECLARE_RETRY_AFTER, PUBLISH_CONCURRENCY, TCP_CONNECT_TIMEOUT};
 use crate::lock::lock;
 use crate::{Fanout, Letter, PublishError, Topic};
@@ -100,22 +102,28 @@ impl fmt::Debug for Link {
 }
 
 /// Connects and logs in. Dropping the future aborts the attempt.
-pub(super) async fn open(uri: &AMQPUri) -> Result<Link, String> {
+pub(super) async fn open(uri: &AMQPUri, tls: &Tls) -> Result<Link, String> {
     let socket = Socket::default();
-    let state = Arc::clone(&socket.0);
+    let (state, tls) = (Arc::clone(&socket.0), tls.clone());
     let runtime = lapin::runtime::default_runtime().map_err(|error| error.to_string())?;
     let connecting = Connection::connector(
         uri.clone(),
         runtime,
         async move |uri, runtime| {
-            let stream = timeout(TCP_CONNECT_TIMEOUT, uri.connect_async(&runtime))
-                .await
-                .map_err(|_| {
-                    std::io::Error::new(
-                        std::io::ErrorKind::TimedOut,
-                        format!("no TCP connection within {} s", TCP_CONNECT_TIMEOUT.as_secs()),
-                    )
-                })??;
+            let connecting = async {
+                match uri.scheme {
+                    AMQPScheme::AMQP => uri.connect_async(&runtime).await,
+                    AMQPScheme::AMQPS => Ok(AsyncTcpStream::Plain(Compat::new(
+                        tunnel::open(&uri.authority, &tls).await?,
+                    ))),
+                }
+            };
+            let stream = timeout(TCP_CONNECT_TIMEOUT, connecting).await.map_err(|_| {
+                std::io::Error::new(
+                    std::io::ErrorKind::TimedOut,
+                    format!("no TCP connection within {} s", TCP_CONNECT_TIMEOUT.as_secs()),
+                )
+            })??;
             if let AsyncTcpStream::Plain(plain) = &stream {
                 let handle = plain.get_ref().as_fd().try_clone_to_owned()?;
                 let mut state = lock(&state);

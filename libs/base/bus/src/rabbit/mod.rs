@@ -12,6 +12,7 @@ mod link;
 mod outage;
 mod subscription;
 mod topology;
+mod tunnel;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,13 +22,15 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use lapin::uri::AMQPUri;
 use service::Running;
+use service::auth::SecurityArgs;
+use service::tls::Tls;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info, warn};
 
-pub use address::ConfigError;
+pub use address::{ConfigError, DEFAULT_PASSWORDS};
 
 use crate::backoff::Backoff;
 use crate::limits::{self, ATTACH_TIMEOUT, CONFIRM_TIMEOUT, DRAIN_TIMEOUT, STABLE_AFTER};
@@ -47,24 +50,30 @@ pub async fn with_rabbit<T, Fut>(url: &str, work: impl FnOnce(Arc<dyn Bus>) -> F
 where
     Fut: Future<Output = T>,
 {
-    let end = CancellationToken::new();
-    let rabbit = Rabbit::connect(url, end.clone())?;
+    Ok(close_after(Rabbit::connect(url, CancellationToken::new())?, work).await)
+}
+
+async fn close_after<Fut: Future>(rabbit: Arc<Rabbit>, work: impl FnOnce(Arc<dyn Bus>) -> Fut) -> Fut::Output {
     let result = work(Arc::<Rabbit>::clone(&rabbit)).await;
-    end.cancel();
+    rabbit.shared.shutdown.cancel();
     if timeout(limits::CLOSED_TIMEOUT, rabbit.closed()).await.is_err() {
         debug!("the connection to RabbitMQ did not close in time");
     }
-    Ok(result)
+    result
 }
 
 /// Runs a service as a program of its own does: with a bus over the broker of its settings.
 pub fn serve_with_rabbit(
     rabbit_url: &str,
     login: &Login,
+    security: SecurityArgs,
     serve: impl FnOnce(Arc<dyn Bus>) -> Running + Send + 'static,
 ) -> Running {
     let url = login.complete(rabbit_url);
-    Box::pin(async move { with_rabbit(&url, serve).await.context("RABBIT_URL (--rabbit-url)")? })
+    Box::pin(async move {
+        let rabbit = Rabbit::connect_secured(&url, &security, &CancellationToken::new());
+        close_after(rabbit.context("RABBIT_URL (--rabbit-url)")?, serve).await
+    })
 }
 
 /// A bus over RabbitMQ 3.10 or later. It reconnects by itself as long as it exists.
@@ -82,6 +91,8 @@ pub struct Rabbit {
 #[derive(Debug)]
 struct Shared {
     uri: AMQPUri,
+    /// For `amqps://`.
+    tls: Tls,
     link: watch::Sender<LinkState>,
     shutdown: CancellationToken,
     /// Open deliveries, unconfirmed messages and subscription tasks. A shutdown waits for them.
@@ -112,12 +123,32 @@ impl Rabbit {
         reason = "the bus keeps the right to end with this token"
     )]
     pub fn connect_with_seed(url: &str, shutdown: CancellationToken, seed: u64) -> Result<Arc<Self>, ConfigError> {
+        Ok(Self::start(address::parse(url)?, Tls::default(), &shutdown, seed))
+    }
+
+    /// Like [`Rabbit::connect`], with a program's certificates for `amqps://`.
+    ///
+    /// # Errors
+    /// The URL or a certificate cannot be used, or `SECURE=1` meets a default password.
+    pub fn connect_secured(
+        url: &str,
+        security: &SecurityArgs,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<Arc<Self>> {
         let uri = address::parse(url)?;
+        if security.is_on() && DEFAULT_PASSWORDS.contains(&uri.authority.userinfo.password.as_str()) {
+            return Err(ConfigError::DefaultPassword.into());
+        }
+        Ok(Self::start(uri, security.tls.load()?, shutdown, rand::random()))
+    }
+
+    fn start(uri: AMQPUri, tls: Tls, shutdown: &CancellationToken, seed: u64) -> Arc<Self> {
         // A child token, so that dropping the bus does not stop the whole program.
         let shutdown = shutdown.child_token();
         let (link, _) = watch::channel(Err(format!("still connecting to {}", address::display(&uri))));
         let shared = Arc::new(Shared {
             uri,
+            tls,
             link,
             shutdown: shutdown.clone(),
             unfinished: TaskTracker::new(),
@@ -125,10 +156,10 @@ impl Rabbit {
             seed: AtomicU64::new(seed),
         });
         tokio::spawn(supervise(Arc::clone(&shared)));
-        Ok(Arc::new(Self {
+        Arc::new(Self {
             shared,
             _stop: shutdown.drop_guard(),
-        }))
+        })
     }
 
     /// Waits until the bus has closed its connection after a shutdown.
@@ -201,7 +232,7 @@ async fn supervise(shared: Arc<Shared>) {
             biased;
             () = shared.shutdown.cancelled() => break,
             // Boxed: lapin's handshake is a large future, and this task lives as long as the program.
-            opened = Box::pin(link::open(&shared.uri)) => opened,
+            opened = Box::pin(link::open(&shared.uri, &shared.tls)) => opened,
         };
         match opened {
             Ok(link) => {

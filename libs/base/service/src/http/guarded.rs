@@ -16,6 +16,7 @@ use hyper::service::{Service, service_fn};
 
 use super::error::ApiError;
 use super::upgrade::Upgrade;
+use crate::auth::Peer;
 use crate::door::{Asked, Door, Reader, Refusal, permitted, readable};
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -26,11 +27,12 @@ const PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-control-requ
 type GuardedBody<B> = Either<B, axum::body::Body>;
 
 /// Wraps `inner` in the check, for the connection of `peer`. An answer that changes the protocol leaves its [`Upgrade`] in
-/// `upgrade`.
+/// `upgrade`. `for_guard` is added to each request.
 pub(super) fn guarded<S, B>(
     inner: S,
     door: Arc<Door>,
     peer: IpAddr,
+    for_guard: Option<Peer>,
     upgrade: Arc<OnceLock<Upgrade>>,
 ) -> impl Service<Request<Incoming>, Response = Response<GuardedBody<B>>, Error = Infallible, Future: Send + 'static>
 where
@@ -38,7 +40,10 @@ where
     B: Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
 {
     let is_local = door.is_local(peer);
-    service_fn(move |request: Request<Incoming>| {
+    service_fn(move |mut request: Request<Incoming>| {
+        if let Some(peer) = for_guard {
+            request.extensions_mut().insert(peer);
+        }
         let asked = asked(&request, is_local);
         let origin = || request.headers().get(ORIGIN).cloned();
         let upgrade = Arc::clone(&upgrade);

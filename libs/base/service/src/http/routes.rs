@@ -3,13 +3,13 @@
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, MatchedPath, Request};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use futures_util::FutureExt;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
@@ -17,17 +17,122 @@ use tokio::runtime::Handle;
 
 use super::error::ApiError;
 use super::measured::{RequestMetrics, Route, died, label_of};
+use super::short_cut::{ShortCut, ShortCuts};
+use super::table::{Rights, Routes};
+use super::traced::Traced;
+use crate::auth::{Guard, Principal, Right};
 use crate::metrics::{self, Metrics};
 use crate::tasks::Tasks;
 
-/// Adds to a service's routes: `/ready`, `/metrics`, JSON answers for unknown paths and methods, a body limit in bytes,
-/// request metrics ([`RequestMetrics`]), and answers for handlers that panic. `/health` is left to the service.
+/// What every server has around its own routes: `/ready`, `/metrics`, the check of rights, JSON answers for unknown paths and methods,
+/// a body limit, request metrics, and answers for handlers that panic. `/health` is left to the service.
+#[derive(Debug)]
+pub struct Server {
+    tasks: Tasks,
+    metrics: Metrics,
+    requests: RequestMetrics,
+    body_limit_bytes: usize,
+    guard: Option<Arc<dyn Guard>>,
+}
+
+impl Server {
+    /// Without a guard, everybody may use every route.
+    #[must_use]
+    pub fn new(tasks: Tasks, metrics: Metrics, body_limit_bytes: usize, guard: Option<Arc<dyn Guard>>) -> Self {
+        let requests = RequestMetrics::register(&metrics);
+        Self {
+            tasks,
+            metrics,
+            requests,
+            body_limit_bytes,
+            guard,
+        }
+    }
+
+    /// The same, with tracing.
+    #[must_use]
+    pub fn traced(self, traced: Traced) -> Self {
+        let requests = self.requests.traced(traced);
+        Self { requests, ..self }
+    }
+
+    /// The router that serves `routes`. With a guard, `GET /rights` lists them.
+    pub fn router(self, routes: Routes) -> Router {
+        let mut routes = routes
+            .get("/ready", Right::Public, move |principal| {
+                readiness(self.tasks.clone(), principal)
+            })
+            .get("/metrics", Right::Metrics, move || rendered(self.metrics.clone()));
+        if self.guard.is_some() {
+            let table = Arc::new(routes.rights.json());
+            routes = routes.get("/rights", Right::Admin, move || std::future::ready(axum::Json(table)));
+        }
+        let checks = Arc::new(Checks {
+            requests: self.requests,
+            rights: routes.rights,
+            guard: self.guard,
+        });
+        routes
+            .router
+            .fallback(|| async { ApiError::not_found("Not Found") })
+            .method_not_allowed_fallback(|| async {
+                ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed")
+            })
+            .layer(DefaultBodyLimit::max(self.body_limit_bytes))
+            .layer(middleware::from_fn(move |request, next| {
+                Arc::clone(&checks).answer(request, next)
+            }))
+    }
+
+    /// The same behind short cuts, the busiest first. Each needs the right of its route.
+    #[must_use]
+    pub fn with_short_cuts(self, routes: Routes, short_cuts: Vec<ShortCut>) -> ShortCuts {
+        let guarded = |short_cut: ShortCut| match &self.guard {
+            Some(guard) => {
+                let right = routes.rights.of(&short_cut.method, short_cut.route);
+                short_cut.guarded(Arc::clone(guard), right)
+            }
+            None => short_cut,
+        };
+        let short_cuts = short_cuts.into_iter().map(guarded).collect();
+        let requests = self.requests.clone();
+        ShortCuts::new(self.router(routes), short_cuts, requests)
+    }
+}
+
+/// What each request passes between the router and its handler.
+struct Checks {
+    requests: RequestMetrics,
+    rights: Rights,
+    guard: Option<Arc<dyn Guard>>,
+}
+
+impl Checks {
+    async fn answer(self: Arc<Self>, request: Request, next: Next) -> Response {
+        let method = label_of(request.method());
+        let matched = request.extensions().get::<MatchedPath>().cloned();
+        let route = Route::of(matched.as_ref());
+        let answering = self.requests.begin(method, &route, request.headers());
+        let answer = async {
+            let Some(guard) = self.guard.clone() else {
+                return next.run(request).await;
+            };
+            let right = matched.map_or(Right::AnyKey, |route| self.rights.of(request.method(), route.as_str()));
+            guard
+                .protect(right, request, Box::new(|request| Box::pin(next.run(request))))
+                .await
+        };
+        self.requests.measure(method, route, answering, answer).await
+    }
+}
+
+/// What [`Server`] adds, for a plain router that everybody may use.
 pub fn with_common_routes(router: Router, tasks: Tasks, metrics: Metrics, body_limit_bytes: usize) -> Router {
     let requests = RequestMetrics::register(&metrics);
     with_measured_routes(router, tasks, metrics, requests, body_limit_bytes)
 }
 
-/// Like [`with_common_routes`], with request metrics that the router shares with its [short cuts](super::ShortCuts).
+/// Like [`with_common_routes`], with request metrics that are registered already.
 pub fn with_measured_routes(
     router: Router,
     tasks: Tasks,
@@ -35,33 +140,31 @@ pub fn with_measured_routes(
     requests: RequestMetrics,
     body_limit_bytes: usize,
 ) -> Router {
-    router
-        .route("/ready", get(move || readiness(tasks.clone())))
-        .route("/metrics", get(move || rendered(metrics.clone())))
-        .fallback(|| async { ApiError::not_found("Not Found") })
-        .method_not_allowed_fallback(|| async { ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed") })
-        .layer(DefaultBodyLimit::max(body_limit_bytes))
-        .layer(middleware::from_fn(move |request, next| {
-            measure(requests.clone(), request, next)
-        }))
+    let server = Server {
+        tasks,
+        metrics,
+        requests,
+        body_limit_bytes,
+        guard: None,
+    };
+    server.router(Routes::new().layered(|_| router))
+}
+
+/// What `/health` answers, unless a service has more to say.
+pub async fn health() -> Response {
+    axum::Json(serde_json::json!({"status": "ok"})).into_response()
 }
 
 /// What `/ready` answers: the state of each check, with 503 unless all of them succeed.
-pub async fn readiness(tasks: Tasks) -> Response {
+pub async fn readiness(tasks: Tasks, principal: Principal) -> Response {
     let readiness = tasks.readiness();
-    (readiness.status_code(), axum::Json(readiness)).into_response()
+    let body = readiness.json(principal.may(Right::Metrics));
+    (readiness.status_code(), [(CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 /// What `/metrics` answers.
 pub async fn rendered(metrics: Metrics) -> Response {
     ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], metrics.render()).into_response()
-}
-
-async fn measure(requests: RequestMetrics, request: Request, next: Next) -> Response {
-    let method = label_of(request.method());
-    let route = Route::of(request.extensions().get::<MatchedPath>());
-    let answering = requests.begin(method, &route, request.headers());
-    requests.measure(method, route, answering, next.run(request)).await
 }
 
 /// Runs `work` to its end even if the client disconnects, because a half-finished write is worse than an unread answer.

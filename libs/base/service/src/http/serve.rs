@@ -14,12 +14,14 @@ use hyper::server::conn::http1;
 use hyper::service::Service;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use tls::{ClientCertificate, Tls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 
 use super::guarded::guarded;
 use super::refusals::RefusalRewriter;
 use super::write_timeout::WriteTimeout;
+use crate::auth::{COORDINATOR, Peer};
 use crate::door::{Door, DoorArgs};
 use crate::files;
 use crate::shutdown::Shutdown;
@@ -29,6 +31,8 @@ use crate::shutdown::Shutdown;
 pub struct Limits {
     /// What browsers may do on behalf of other pages.
     pub door: DoorArgs,
+    /// With a certificate, the server speaks only TLS, and only with clients that have one too.
+    pub tls: Tls,
     /// Connections served at once; further ones wait in the listener's backlog.
     pub max_connections: usize,
     /// How long a client may take to send a request's head; also the longest a kept-alive connection may idle.
@@ -55,6 +59,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             door: DoorArgs::default(),
+            tls: Tls::default(),
             max_connections: 8_192,
             header_timeout: Duration::from_secs(75),
             write_timeout: Duration::from_secs(30),
@@ -113,16 +118,33 @@ where
         };
         // Small answers must not wait for the client's delayed ACK.
         let _ = stream.set_nodelay(true);
-        let stream = RefusalRewriter::new(WriteTimeout::new(stream, limits.write_timeout));
-        let upgrade = Arc::new(OnceLock::new());
-        let service = guarded(make(peer), Arc::clone(&door), peer.ip(), Arc::clone(&upgrade));
-        let mut connection = builder.serve_connection(TokioIo::new(stream), service);
-        let mut stopping = stopping.clone();
-        let patience = limits.header_timeout;
+        let (service, door, tls) = (make(peer), Arc::clone(&door), limits.tls.clone());
+        let (builder, mut stopping) = (builder.clone(), stopping.clone());
+        let (patience, write_timeout) = (limits.header_timeout, limits.write_timeout);
+        let has_guard = limits.door.security.is_on() || tls.is_mutual();
         tokio::spawn(async move {
+            let accepted = tokio::select! {
+                biased;
+                accepted = tls.accept(stream) => accepted,
+                _ = stopping.changed() => return,
+            };
+            let (stream, certificate) = match accepted {
+                Ok(accepted) => accepted,
+                Err(error) => return tracing::debug!(%peer, %error, "no TLS handshake"),
+            };
+            let for_guard = has_guard.then(|| Peer {
+                ip: peer.ip().to_canonical(),
+                is_coordinator: certificate.as_ref().is_some_and(|shown| shown.has_name(COORDINATOR)),
+            });
+            let stream = RefusalRewriter::new(WriteTimeout::new(stream, write_timeout));
+            let upgrade = Arc::new(OnceLock::new());
+            let service = guarded(service, door, peer.ip(), for_guard, Arc::clone(&upgrade));
+            let mut connection = builder.serve_connection(TokioIo::new(stream), service);
+            let mut distrusted = Box::pin(distrusted(certificate));
             let (ended, is_stopping) = tokio::select! {
                 biased;
                 ended = &mut connection => (ended, false),
+                () = &mut distrusted => return,
                 _ = stopping.changed() => {
                     Pin::new(&mut connection).graceful_shutdown();
                     ((&mut connection).await, true)
@@ -134,7 +156,11 @@ where
                 tracing::debug!(%peer, %error, "connection ended");
                 stream.explain(&error, &left.read_buf, patience).await;
             } else if let Some(upgrade) = upgrade.get() {
-                upgrade.clone().run(stream.into_inner(), left.read_buf).await;
+                upgrade
+                    .clone()
+                    .until(distrusted)
+                    .run(stream.into_inner(), left.read_buf)
+                    .await;
                 return;
             }
             stream.close(is_stopping).await;
@@ -145,6 +171,14 @@ where
     stop.send_replace(());
     if tokio::time::timeout(limits.grace, stop.closed()).await.is_err() {
         tracing::debug!("connections were still open after the grace of {:?}", limits.grace);
+    }
+}
+
+/// Waits until a client's certificate is no longer valid; without one, for ever.
+async fn distrusted(certificate: Option<ClientCertificate>) {
+    match certificate {
+        Some(certificate) => certificate.distrusted().await,
+        None => std::future::pending().await,
     }
 }
 
@@ -357,6 +391,7 @@ mod tests {
     async fn every_server_has_the_door() {
         let shutdown = Shutdown::new();
         let door = DoorArgs {
+            security: Default::default(),
             hosts: vec![Known::parse("https://app.example").unwrap()],
             published: None,
         };

@@ -19,9 +19,7 @@ use hyper::body::Incoming;
 use hyper_util::service::TowerToHyperService;
 
 use super::measured::{RequestMetrics, Route, label_of};
-
-/// The answer to a request that took a short cut.
-pub type Answer = Pin<Box<dyn Future<Output = Response> + Send>>;
+use crate::auth::{Answer, Guard, Right};
 
 /// A short cut for requests with a method and a path.
 pub struct ShortCut {
@@ -84,6 +82,16 @@ impl ShortCut {
             whole: true,
             ..Self::to(state, body_limit_bytes, (method, path, path), handler)
         }
+    }
+
+    /// The same short cut behind a guard.
+    pub(super) fn guarded(self, guard: Arc<dyn Guard>, right: Right) -> Self {
+        let inner = Arc::new(self.handler);
+        let handler = Box::new(move |request| {
+            let inner = Arc::clone(&inner);
+            Arc::clone(&guard).protect(right, request, Box::new(move |request| inner(request)))
+        });
+        Self { handler, ..self }
     }
 
     fn takes(&self, request: &hyper::Request<Incoming>) -> bool {

@@ -35,6 +35,17 @@ impl Upgrade {
         })))))
     }
 
+    /// The same work, which is cut off when `end` comes first.
+    #[must_use]
+    pub fn until(self, end: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self::new(async move |socket, sent| {
+            tokio::select! {
+                () = self.run(socket, sent) => {}
+                () = end => {}
+            }
+        })
+    }
+
     pub(super) async fn run(self, socket: impl Socket + 'static, sent: Bytes) {
         let work = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(work) = work {

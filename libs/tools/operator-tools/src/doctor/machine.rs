@@ -181,6 +181,19 @@ fn containers_of(listed: &str) -> Vec<Container> {
     listed.lines().filter_map(container).collect()
 }
 
+/// Whether a container publishes a port on more than the loopback address.
+pub(super) fn is_public(container: &Container) -> bool {
+    let ports = stdout_of(Command::new("docker").args(["port", &container.name])).unwrap_or_default();
+    let mut addresses = ports.lines().filter_map(|line| line.split(" -> ").nth(1));
+    addresses.any(|address| !address.starts_with("127.") && !address.starts_with("[::1]"))
+}
+
+/// A container's variables, a line `NAME=VALUE` each. Empty without Docker.
+pub(super) fn environment(container: &Container) -> String {
+    const FORMAT: &str = "{{range .Config.Env}}{{println .}}{{end}}";
+    stdout_of(Command::new("docker").args(["inspect", "--format", FORMAT, &container.name])).unwrap_or_default()
+}
+
 /// The volumes of a Compose project. Empty without Docker.
 pub(super) fn volumes(project: &str) -> Vec<String> {
     let filter = format!("label=com.docker.compose.project={project}");

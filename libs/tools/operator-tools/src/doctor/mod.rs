@@ -3,6 +3,7 @@
 mod finding;
 mod machine;
 mod project;
+mod security;
 mod services;
 mod taken;
 #[cfg(test)]
@@ -14,6 +15,7 @@ use std::process::ExitCode;
 
 use clap::Args as ClapArgs;
 use serde::Serialize;
+use service::auth::ClientArgs;
 
 pub use self::finding::{Finding, State};
 use self::project::Project;
@@ -36,6 +38,10 @@ pub struct Args {
     /// Which ports
     #[command(flatten)]
     pub port_base: PortBase,
+
+    /// The key and certificate for a closed installation.
+    #[command(flatten)]
+    pub client: ClientArgs,
 
     /// The folder whose disk is looked at
     #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
@@ -66,11 +72,12 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     if compose::words().is_some() {
         findings.extend(taken::examine(&args.host, &containers));
     }
-    findings.extend(
-        Probes::ask(&args.host, args.port_base.known()?, containers)
-            .await?
-            .findings(),
-    );
+    findings.extend(security::examine(&args.data_dir, &args.client.tls, &containers));
+    let credentials = args.client.credentials()?;
+    let probes = Probes::ask(&args.host, args.port_base.known()?, containers, &credentials).await?;
+    findings.extend(probes.findings());
+    findings.extend(probes.unchecked_nodes());
+    findings.extend(security::open_ports(&args.host, &probes.running()).await);
     let state = findings.iter().map(|finding| finding.state).max().unwrap_or(State::Ok);
     let diagnosis = Diagnosis { state, findings };
     let text = if args.json {

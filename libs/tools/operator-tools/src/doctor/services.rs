@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use http_client::{Credentials, Error};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -136,10 +137,15 @@ impl Probes {
     /// Asks all services.
     ///
     /// # Errors
-    /// If no HTTP client can be created.
-    pub(super) async fn ask(host: &str, port_base: u16, mut containers: Vec<Container>) -> anyhow::Result<Self> {
+    /// If `host` cannot be part of a URL.
+    pub(super) async fn ask(
+        host: &str,
+        port_base: u16,
+        mut containers: Vec<Container>,
+        credentials: &Credentials,
+    ) -> anyhow::Result<Self> {
         containers.retain(|container| is_ours(&container.service));
-        let client = gateway::client()?;
+        let client = gateway::client(credentials, ASK_TIMEOUT);
         let mut answers = Vec::new();
         for service in &SERVICES {
             let port = service.port.number(port_base);
@@ -147,7 +153,10 @@ impl Probes {
         }
         let kvfront = SERVICES.iter().find(|service| service.name == "kvfront");
         let cluster = match kvfront.map(|service| format!("http://{host}:{}", service.port.number(port_base))) {
-            Some(url) => gateway::Gateway::new(&url)?.get("/cluster").await.ok(),
+            Some(url) => gateway::Gateway::with_credentials(&url, credentials)?
+                .get("/cluster")
+                .await
+                .ok(),
             None => None,
         };
         Ok(Self {
@@ -155,6 +164,26 @@ impl Probes {
             containers,
             cluster,
         })
+    }
+
+    /// A hint if kvfront runs but has not told us about its nodes.
+    pub(super) fn unchecked_nodes(&self) -> Option<Finding> {
+        let advice = "with SECURE=1, set API_KEY to a key with the roles viewer and metrics";
+        let is_unchecked = self.cluster.is_none()
+            && self
+                .answers
+                .iter()
+                .any(|(name, _, answer)| *name == "kvfront" && *answer == Answer::Ready);
+        is_unchecked.then(|| Finding::hint("cluster", "the nodes were not checked", advice))
+    }
+
+    /// The names and ports of the services that have answered.
+    pub(super) fn running(&self) -> Vec<(&'static str, u16)> {
+        let running = self
+            .answers
+            .iter()
+            .filter(|(.., answer)| matches!(answer, Answer::Ready | Answer::NotReady(_)));
+        running.map(|(name, port, _)| (*name, *port)).collect()
     }
 
     /// A finding per service, and one per node that the cluster considers faulty.
@@ -362,12 +391,17 @@ fn broker(container: &Container) -> Finding {
     }
 }
 
-async fn ask(client: &reqwest::Client, base: &str) -> Answer {
-    let answer = match client.get(format!("{base}/ready")).timeout(ASK_TIMEOUT).send().await {
+async fn ask(client: &http_client::Client, base: &str) -> Answer {
+    let answer = match client.get(format!("{base}/ready")).send().await {
         Ok(answer) => answer,
-        Err(error) if error.is_connect() => return Answer::Nobody,
-        Err(error) if error.is_timeout() => return Answer::Silent,
-        Err(_) => return Answer::Stranger("something that does not speak HTTP listens there".to_owned()),
+        Err(error) if error.is_handshake() => return Answer::NotReady(error.to_string()),
+        Err(Error::Connect(_)) => return Answer::Nobody,
+        Err(Error::Timeout) => return Answer::Silent,
+        Err(_) => {
+            return Answer::Stranger(
+                "something that does not speak HTTP listens there, or it needs TLS_CERT, TLS_KEY and TLS_CA".to_owned(),
+            );
+        }
     };
     let status = answer.status();
     let ready = match answer.bytes().await {

@@ -172,7 +172,10 @@ async fn serve(router: Router) -> u16 {
 
 /// The finding for the service `gateway`, whose port is the port base.
 async fn asked(port: u16) -> Finding {
-    let findings = Probes::ask("127.0.0.1", port, Vec::new()).await.unwrap().findings();
+    let findings = Probes::ask("127.0.0.1", port, Vec::new(), &Default::default())
+        .await
+        .unwrap()
+        .findings();
     of(&findings, "gateway").clone()
 }
 

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 
 use anyhow::ensure;
 use clap::Args as ClapArgs;
+use http_client::Credentials;
 use kv_api::{check_key, encode_key};
 use kv_client::{Kv, KvError, RawValue};
 use serde::{Deserialize, Serialize};
@@ -56,8 +57,14 @@ struct Copy {
     error: Option<String>,
 }
 
-pub(super) async fn main(kv: &Kv, urls: &str, args: &Args, json: bool) -> anyhow::Result<u8> {
-    let explained = explain(kv, urls, args).await?;
+pub(super) async fn main(
+    kv: &Kv,
+    urls: &str,
+    credentials: &Credentials,
+    args: &Args,
+    json: bool,
+) -> anyhow::Result<u8> {
+    let explained = explain(kv, urls, credentials, args).await?;
     let text = if json {
         format!("{}\n", serde_json::to_string(&explained)?)
     } else {
@@ -68,12 +75,17 @@ pub(super) async fn main(kv: &Kv, urls: &str, args: &Args, json: bool) -> anyhow
 }
 
 /// Asks the first kvfront that answers.
-pub(super) async fn explain(kv: &Kv, urls: &str, args: &Args) -> anyhow::Result<Explanation> {
+pub(super) async fn explain(
+    kv: &Kv,
+    urls: &str,
+    credentials: &Credentials,
+    args: &Args,
+) -> anyhow::Result<Explanation> {
     check_key(&args.key).map_err(KvError::from)?;
     let path = format!("/explain/{}", encode_key(&args.key));
     let mut asked = Err(anyhow::anyhow!("no kvfront is named"));
     for url in urls.split(',').map(|url| url.trim().trim_end_matches('/')) {
-        asked = match Gateway::new(url) {
+        asked = match Gateway::with_credentials(url, credentials) {
             Ok(front) => front.get::<KvfrontAnswer>(&path).await,
             Err(error) => Err(error),
         };

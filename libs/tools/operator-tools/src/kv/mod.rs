@@ -20,6 +20,7 @@ use clap::{Args as ClapArgs, Subcommand};
 use kv_client::{BatchOp, Kv, KvError, OpResult, Options, Put, PutOptions, RawValue, Swap, Version};
 use serde::Serialize;
 use service::Shutdown;
+use service::auth::ClientArgs;
 use service::settings::positive;
 
 use crate::ports::{self, PortBase};
@@ -46,6 +47,10 @@ pub struct Args {
     /// Where that is
     #[command(flatten)]
     pub port_base: PortBase,
+
+    /// The key and certificate for a closed installation.
+    #[command(flatten)]
+    pub client: ClientArgs,
 
     /// Print JSON
     #[arg(long, global = true)]
@@ -185,12 +190,14 @@ async fn run_command(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
 
 async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let urls = args.port_base.url(args.url.as_deref(), ports::KVFRONT)?;
-    let kv = Kv::new(
+    let credentials = args.client.credentials()?;
+    let kv = Kv::with_credentials(
         &urls,
         Options {
             write_retries: WRITE_RETRIES,
             ..Options::default()
         },
+        &credentials,
     )?;
     match &args.command {
         Command::Get { key, string } => get(&kv, key, *string, args.json).await,
@@ -240,9 +247,9 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
             };
             scan(&kv, what).await
         }
-        Command::Watch(watched) => watch::main(&urls, watched, args.json, shutdown).await,
+        Command::Watch(watched) => watch::main(&urls, &credentials, watched, args.json, shutdown).await,
         Command::Lock(locked) => lock::main(&kv, locked, args.json, shutdown).await,
-        Command::Explain(explained) => explain::main(&kv, &urls, explained, args.json).await,
+        Command::Explain(explained) => explain::main(&kv, &urls, &credentials, explained, args.json).await,
     }
 }
 

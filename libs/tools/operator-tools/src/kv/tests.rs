@@ -216,7 +216,9 @@ async fn explain_shows_what_each_node_holds_and_what_a_quorum_says() {
         panic!("explain")
     };
     let client = kv_client::Kv::new(&front, kv_client::Options::default()).unwrap();
-    let found = super::explain::explain(&client, &urls, explained).await.unwrap();
+    let found = super::explain::explain(&client, &urls, &Default::default(), explained)
+        .await
+        .unwrap();
     let text = found.text();
     let lines: Vec<Vec<&str>> = text.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(lines[1].join(" "), format!("a quorum says: 1 (version {NEW})"));

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args as ClapArgs;
+use http_client::{Client, Credentials, Options, StatusCode};
 use kv_api::{WatchChange, WatchGap, encode_key};
-use reqwest::StatusCode;
 use serde_json::json;
 use service::Shutdown;
 use service::settings::at_least_one;
@@ -52,12 +52,18 @@ struct Watcher<'a> {
 }
 
 /// Prints changes until Ctrl-C, or until `count` was reached.
-pub(super) async fn main(urls: &str, args: &Args, json: bool, shutdown: Shutdown) -> anyhow::Result<u8> {
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        .connect_timeout(CONNECT_TIMEOUT)
-        .read_timeout(SILENCE_MAX)
-        .build()?;
+pub(super) async fn main(
+    urls: &str,
+    credentials: &Credentials,
+    args: &Args,
+    json: bool,
+    shutdown: Shutdown,
+) -> anyhow::Result<u8> {
+    let options = Options {
+        is_streaming: true,
+        ..Options::new(CONNECT_TIMEOUT, SILENCE_MAX).with_redirects()
+    };
+    let client = Client::new(credentials, options);
     let left = args.count.unwrap_or(usize::MAX);
     let mut watcher = Watcher {
         args,
@@ -85,7 +91,7 @@ pub(super) async fn main(urls: &str, args: &Args, json: bool, shutdown: Shutdown
 
 impl Watcher<'_> {
     /// Reads one stream until it ends.
-    async fn stream(&mut self, client: &reqwest::Client, base: &str) -> StreamEnd {
+    async fn stream(&mut self, client: &Client, base: &str) -> StreamEnd {
         let mut url = format!("{base}/watch?prefix={}", encode_key(&self.args.prefix));
         if let Some(after) = &self.after {
             url.push_str("&after=");
@@ -93,11 +99,12 @@ impl Watcher<'_> {
         }
         let mut answer = match client.get(url).send().await {
             Ok(answer) => answer,
-            Err(error) => return StreamEnd::Broke(error.without_url().into()),
+            Err(error) => return StreamEnd::Broke(error.into()),
         };
         let status = answer.status();
         if status != StatusCode::OK {
-            let text = answer.text().await.unwrap_or_default();
+            let body = answer.bytes().await.unwrap_or_default();
+            let text = String::from_utf8_lossy(&body);
             let error = anyhow::anyhow!("GET /watch was answered with {status}: {text}");
             return if status.is_client_error() {
                 StreamEnd::Refused(error)
@@ -119,7 +126,7 @@ impl Watcher<'_> {
                     }
                 }
                 Ok(None) => return StreamEnd::Broke(anyhow::anyhow!("the stream has ended")),
-                Err(error) => return StreamEnd::Broke(error.without_url().into()),
+                Err(error) => return StreamEnd::Broke(error.into()),
             }
         }
     }

@@ -20,10 +20,12 @@ use lru::LruCache;
 use outbound::signature::{self, is_signed};
 use serde_json::{Value, json};
 use service::Shutdown;
+use service::auth::ClientArgs;
 use service::http::{Limits, serve_router};
 use service::settings::{Share, non_negative, share};
 use tokio::net::TcpListener;
 
+use crate::gateway::Gateway;
 use crate::ports::{self, PortBase};
 use crate::{COULD_NOT_RUN, ended, run, screen};
 
@@ -49,6 +51,10 @@ pub struct Args {
     /// Where that is
     #[command(flatten)]
     pub port_base: PortBase,
+
+    /// The key and certificate for a closed installation.
+    #[command(flatten)]
+    pub client: ClientArgs,
 
     /// How the distributor reaches this receiver; by default over the loopback interface
     #[arg(long, value_name = "URL")]
@@ -109,13 +115,18 @@ async fn receive(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.port));
     let listener = service::net::bind("receive", address, "choose another with --port").await?;
     let address = listener.local_addr()?;
-    let api = || args.port_base.url(args.url.as_deref(), ports::LB);
+    let api = || {
+        Gateway::with_credentials(
+            &args.port_base.url(args.url.as_deref(), ports::LB)?,
+            &args.client.credentials()?,
+        )
+    };
     let endpoint = args.endpoint.clone().unwrap_or_else(|| format!("http://{address}/"));
     let (secret, registration) = match (&args.service, &args.secret) {
-        (Some(name), _) => (None, Some(registration::of_service(&api()?, &endpoint, name).await?)),
+        (Some(name), _) => (None, Some(registration::of_service(api()?, &endpoint, name).await?)),
         (None, Some(secret)) => (Some(secret.clone()), None),
         (None, None) => {
-            let (secret, registration) = registration::of_webhooks(&api()?, &endpoint, &args.events).await?;
+            let (secret, registration) = registration::of_webhooks(api()?, &endpoint, &args.events).await?;
             (Some(secret), Some(registration))
         }
     };

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::Args as ClapArgs;
 use service::Shutdown;
+use service::auth::ClientArgs;
 use service::clock::{WallClock, system_clock};
 use service::settings::positive;
 use slo::report::asks_for_orders;
@@ -34,6 +35,10 @@ pub struct Args {
     /// The access log: a file, or - for standard input; without it what `docker compose logs lb` gives
     #[arg(value_name = "FILE")]
     pub file: Option<String>,
+
+    /// The key and certificate for a closed installation.
+    #[command(flatten)]
+    pub client: ClientArgs,
 
     /// Go on as the log grows, until Ctrl-C
     #[arg(long, short)]
@@ -78,7 +83,7 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         return Ok(0);
     }
     let gateway = match &args.url {
-        Some(url) if asks_for_orders(&spec) => Some(Gateway::new(url)?),
+        Some(url) if asks_for_orders(&spec) => Some(Gateway::with_credentials(url, &args.client.credentials()?)?),
         _ => None,
     };
     let pieces = open(&Source::of(args.file.as_deref()), args.follow)?;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Context as _;
+use http_client::Credentials;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -99,11 +100,11 @@ struct Items<T> {
 }
 
 impl Collector {
-    pub(super) fn new(lb: &str, kvfront: &str) -> anyhow::Result<Self> {
+    pub(super) fn new(lb: &str, kvfront: &str, credentials: &Credentials) -> anyhow::Result<Self> {
         let kvfront = kvfront.split(',').next().unwrap_or_default().trim();
         Ok(Self {
-            lb: Gateway::new(lb)?,
-            kvfront: Gateway::new(kvfront)?,
+            lb: Gateway::with_credentials(lb, credentials)?,
+            kvfront: Gateway::with_credentials(kvfront, credentials)?,
         })
     }
 

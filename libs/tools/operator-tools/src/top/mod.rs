@@ -20,6 +20,7 @@ use std::time::Duration;
 use clap::Args as ClapArgs;
 use crossterm::event::Event;
 use service::Shutdown;
+use service::auth::ClientArgs;
 use service::settings::positive;
 use tokio::time::Instant;
 
@@ -50,6 +51,10 @@ pub struct Args {
     #[command(flatten)]
     pub port_base: PortBase,
 
+    /// The key and certificate for a closed installation.
+    #[command(flatten)]
+    pub client: ClientArgs,
+
     /// Seconds between two looks
     #[arg(long, default_value = "1", value_parser = positive, value_name = "SEC")]
     pub interval: f64,
@@ -76,7 +81,7 @@ pub fn main(args: &Args) -> ExitCode {
 async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let lb = args.port_base.url(args.url.as_deref(), ports::LB)?;
     let kvfront = args.port_base.url(args.kv_url.as_deref(), ports::KVFRONT)?;
-    let collector = Collector::new(&lb, &kvfront)?;
+    let collector = Collector::new(&lb, &kvfront, &args.client.credentials()?)?;
     let interval = Duration::try_from_secs_f64(args.interval)?;
     let is_once = args.once || args.json || !std::io::stdout().is_terminal();
     if !is_once && let Ok(terminal) = Terminal::open() {

@@ -56,7 +56,7 @@ async fn system(delivered: u64) -> String {
 #[tokio::test]
 async fn figures_are_those_of_the_system() {
     let (before, now) = (system(49).await, system(61).await);
-    let collector = |url: &str| Collector::new(url, url).unwrap();
+    let collector = |url: &str| Collector::new(url, url, &Default::default()).unwrap();
     let (earlier, snapshot) = (collector(&before).collect().await, collector(&now).collect().await);
     let dashboard = Dashboard::new(&snapshot, Some((&earlier, 10.0)), 2);
     let json = serde_json::to_value(&dashboard).unwrap();
@@ -99,7 +99,10 @@ async fn figures_are_those_of_the_system() {
 #[tokio::test]
 async fn who_does_not_answer_is_named_and_the_rest_shown() {
     let url = system(1).await;
-    let snapshot = Collector::new(&url, "http://127.0.0.1:1").unwrap().collect().await;
+    let snapshot = Collector::new(&url, "http://127.0.0.1:1", &Default::default())
+        .unwrap()
+        .collect()
+        .await;
     let text = Dashboard::new(&snapshot, None, 10).text();
     assert!(
         text.contains("! no answer from http://127.0.0.1:1") && text.contains("orders   1 pending"),
@@ -132,7 +135,7 @@ fn counters_are_read() {
 #[tokio::test]
 async fn the_screen_fits_any_terminal_and_passes_no_control_character() {
     let url = system(1).await;
-    let mut snapshot = Collector::new(&url, &url).unwrap().collect().await;
+    let mut snapshot = Collector::new(&url, &url, &Default::default()).unwrap().collect().await;
     snapshot.newest[0].drone_id = Some("\x1b[2J\r\n".to_owned());
     snapshot.errors.push("\x07 long ".repeat(50));
     let (dashboard, mut view) = (Dashboard::new(&snapshot, None, 0), View::new(Table::Orders));

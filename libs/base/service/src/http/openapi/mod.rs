@@ -18,7 +18,7 @@ pub use operation::Operation;
 pub const SERVICE_TAG: &str = "service";
 
 /// Errors that any call to any server may return.
-const ERRORS: [u16; 8] = [400, 403, 408, 414, 421, 431, 500, 503];
+const ERRORS: [u16; 9] = [400, 401, 403, 408, 414, 421, 431, 500, 503];
 
 /// The general part of a document.
 #[derive(Debug, Clone, Copy)]
@@ -74,11 +74,17 @@ impl Document {
                 "license": {"name": "MIT OR Apache-2.0", "identifier": "MIT OR Apache-2.0"},
             },
             "servers": [{"url": "/"}],
+            // The empty requirement stands for an open installation.
+            "security": [{}, {"bearer": []}, {"apiKey": []}],
             "tags": tags.map(|(name, description)| json!({"name": name, "description": description})).collect::<Vec<_>>(),
             "paths": paths,
             "components": {
                 "schemas": merged(json!({"Readiness": readiness()}), schemas),
                 "responses": responses,
+                "securitySchemes": {
+                    "bearer": {"type": "http", "scheme": "bearer", "description": "With `SECURE=1`: an API key or a JWT"},
+                    "apiKey": {"type": "apiKey", "in": "header", "name": "X-API-Key"},
+                },
             },
         });
         // Texts and finite numbers can always be serialized.
@@ -146,7 +152,8 @@ fn common_paths() -> Value {
 fn readiness() -> Value {
     json!({
         "type": "object",
-        "required": ["status", "checks"],
+        "description": "With `SECURE=1`, only the roles `metrics` and `admin` get `checks`",
+        "required": ["status"],
         "properties": {
             "status": {"type": "string", "enum": ["ready", "not ready", "stopping"]},
             "checks": {"type": "object", "additionalProperties": {
@@ -189,7 +196,8 @@ fn error_response(status: u16) -> Value {
 fn meaning(status: u16) -> &'static str {
     match status {
         400 => "Cannot be read",
-        403 => "A browser asks on behalf of a page of another site",
+        401 => "With `SECURE=1`: the key is missing or not valid",
+        403 => "The key lacks the role, or a browser asks on behalf of a page of another site",
         404 => "There is no such thing",
         408 => "The request did not come to its end in time",
         409 => "Does not fit the present state",
@@ -223,7 +231,8 @@ fn values_mut(object: &mut Value) -> impl Iterator<Item = &mut Value> {
 }
 
 /// Merges the fields of two objects.
-fn merged(mut one: Value, other: Value) -> Value {
+#[must_use]
+pub fn merged(mut one: Value, other: Value) -> Value {
     if let (Value::Object(one), Value::Object(other)) = (&mut one, other) {
         one.extend(other);
     }

@@ -1,0 +1,25 @@
+# Adds keys to compose.yml: every request needs one. docs/security.md has the steps.
+
+secrets:
+  secret: { file: "${SECRETS_DIR:-./secrets}/secret" }
+
+x-secure: &secure
+  secrets: [secret]
+  environment: { SECURE: "1", SECRET: "", SECRET_FILE: /run/secrets/secret }
+
+services:
+  kvstore_a: *secure
+  kvstore_b: *secure
+  kvstore_c: *secure
+  kvfront: *secure
+  gateway: *secure
+  lb: *secure
+  dispatcher: *secure
+  drone: *secure
+  distributor: *secure
+  workflow: *secure
+  ordergen_bursty: *secure
+  chaos:
+    environment: { SECURE: "1" } # a system of its own, with a secret of its own
+  grafana:
+    environment: { GF_AUTH_ANONYMOUS_ENABLED: "false" }

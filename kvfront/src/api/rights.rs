@@ -1,0 +1,109 @@
+//! Which keys a sender may use. The route's right only says that it may use some.
+
+use access::{AUDIT_PREFIX, AUTH_PREFIX};
+use domain::keys;
+use kv_api::{BatchOp, RawValue};
+use serde_json::Value;
+use service::auth::{Principal, Role};
+use service::http::ApiError;
+
+/// No role `kv:PREFIX` reaches these.
+const RESERVED: [&str; 2] = [AUTH_PREFIX, AUDIT_PREFIX];
+
+/// Largest record that a drone may write. Several services read the whole fleet many times a second.
+const DRONE_RECORD_MAX_BYTES: usize = 16 * 1024;
+
+/// What a request does with a key.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Action<'a> {
+    Read,
+    /// Writes this value.
+    Write(&'a RawValue),
+    /// Deletes it, or uses the lock of that name.
+    Change,
+    /// Scans or watches all keys that begin with it.
+    List,
+}
+
+impl<'a> From<&'a BatchOp> for Action<'a> {
+    fn from(op: &'a BatchOp) -> Self {
+        match op {
+            BatchOp::Get { .. } => Self::Read,
+            BatchOp::Put { value, .. } | BatchOp::Cas { new: value, .. } => Self::Write(value),
+            BatchOp::Delete { .. } | BatchOp::Lock { .. } | BatchOp::Unlock { .. } => Self::Change,
+        }
+    }
+}
+
+/// Refuses with 403 unless one of the sender's roles allows the action.
+pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Result<(), ApiError> {
+    if principal.roles.iter().any(|role| allows(role, key, action)) {
+        return Ok(());
+    }
+    Err(principal.forbidden(&match action {
+        _ if is_reserved(key, action) => {
+            format!("{key:?} reaches into {AUTH_PREFIX} or {AUDIT_PREFIX}, which need the role admin")
+        }
+        Action::Read => format!("no right to read {key:?}"),
+        Action::Write(_) if keys::drone_id(key).is_some_and(|id| principal.is_drone(id)) => {
+            format!("a drone's record must have its own `id`, and at most {DRONE_RECORD_MAX_BYTES} bytes")
+        }
+        Action::Write(_) => format!("no right to write {key:?}"),
+        Action::Change => format!("no right to delete or lock {key:?}"),
+        Action::List => format!("no right to all keys that begin with {key:?}"),
+    }))
+}
+
+fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
+    match role {
+        Role::Admin | Role::Service => true,
+        Role::Kv(prefix) => key.starts_with(prefix) && !is_reserved(key, action),
+        Role::Drone(id) => {
+            let is_own = keys::drone_id(key) == Some(id);
+            match action {
+                Action::Read => is_own || key == keys::ZONES_CONFIG,
+                // Other services act on the id in the record, so it must not name another drone.
+                Action::Write(value) => {
+                    is_own
+                        && value.get().len() <= DRONE_RECORD_MAX_BYTES
+                        && field(value.get(), "id").is_some_and(|named| named.is_null() || named == *id)
+                }
+                Action::Change => is_own,
+                // `drone:drone-1` is also the beginning of `drone:drone-10`.
+                Action::List => false,
+            }
+        }
+        Role::Customer | Role::Viewer | Role::Operator | Role::Metrics => false,
+    }
+}
+
+fn is_reserved(key: &str, action: Action<'_>) -> bool {
+    let is_list = matches!(action, Action::List);
+    RESERVED
+        .iter()
+        .any(|prefix| key.starts_with(prefix) || is_list && prefix.starts_with(key))
+}
+
+/// Whether a drone asks for an order. Only the record tells whether it is its own: see [`is_flown_by`].
+pub(super) fn may_be_own_order(principal: &Principal, key: &str) -> bool {
+    keys::delivery_id(key).is_some() && principal.roles.iter().any(|role| matches!(role, Role::Drone(_)))
+}
+
+pub(super) fn is_flown_by(order: &str, principal: &Principal) -> bool {
+    field(order, "drone_id").is_some_and(|id| id.as_str().is_some_and(|id| principal.is_drone(id)))
+}
+
+/// A field of a record, or null; `None` if the text cannot be read.
+fn field(record: &str, name: &str) -> Option<Value> {
+    Some(serde_json::from_str::<Value>(record).ok()?[name].clone())
+}
+
+/// How many `operations` a request counts as. Our services' requests for API keys count as none, so that a key which overloads the KV can
+/// still be revoked.
+pub(super) fn cost(principal: &Principal, key: &str, operations: usize) -> usize {
+    if key.starts_with(AUTH_PREFIX) && principal.roles == [Role::Service] {
+        0
+    } else {
+        operations
+    }
+}

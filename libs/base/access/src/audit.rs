@@ -1,0 +1,282 @@
+//! The audit log: who did what, and from where. It has no bodies and no queries, so no secrets and no addresses of customers.
+//!
+//! Entries wait in a queue and are written together, as one sealed record `audit:TIME-RANDOM` that expires by itself. So a busy
+//! administrator does not double the KV's writes. A server that is killed loses what waits.
+
+use std::net::IpAddr;
+use std::num::NonZeroUsize;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use http::request::Parts;
+use http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
+use kv_client::{BatchOp, OpResult};
+use lru::LruCache;
+use serde::Serialize;
+use serde_json::{Value, json};
+use service::auth::Identity;
+use service::http::ApiError;
+use service::net::client_network;
+use service::secrets::{hide_passwords, without_callback_token};
+use service::{Heartbeat, Shutdown};
+
+use crate::store::{AUDIT_PREFIX, Store, unavailable};
+use crate::token::new_id;
+
+const WRITE_EVERY: Duration = Duration::from_millis(100);
+/// Entries that may wait. Further ones are counted, and the log says how many.
+const WAITING_MAX: usize = 20_000;
+/// Most entries of one record. It then stays far below the KV's largest value.
+const RECORD_ENTRIES_MAX: usize = 200;
+/// Longest path or request id in an entry, in characters.
+const TEXT_MAX_CHARS: usize = 200;
+/// Each address gets one entry for a refusal in this time.
+const REFUSAL_GAP: Duration = Duration::from_secs(60);
+/// Most addresses that get one within that time. Strangers must not fill the queue or the KV.
+const ADDRESSES_MAX: NonZeroUsize = NonZeroUsize::new(200).unwrap();
+/// Records that are read at a time, and the most reads for one answer.
+const PAGE: usize = 50;
+const PAGES_MAX: usize = 40;
+
+const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Event {
+    Login,
+    Logout,
+    KeyCreated,
+    KeyRotated,
+    KeyRevoked,
+    /// Any other request of an operator or administrator that may change something.
+    Change,
+    Refused,
+    /// The queue was full.
+    Dropped,
+}
+
+/// The parts of a request that an entry needs. They are cheap to keep, because most requests get none.
+#[derive(Debug, Default)]
+pub(crate) struct Call {
+    method: Method,
+    uri: Uri,
+    request_id: Option<HeaderValue>,
+    from: Option<IpAddr>,
+}
+
+impl Call {
+    pub(crate) fn new(head: &Parts, from: Option<IpAddr>) -> Self {
+        let request_id = head.headers.get(X_REQUEST_ID).cloned();
+        Self {
+            method: head.method.clone(),
+            uri: head.uri.clone(),
+            request_id,
+            from,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Entry {
+    /// Unix seconds.
+    at: u64,
+    event: Event,
+    service: &'static str,
+    who: String,
+    key_id: String,
+    tenant: String,
+    from: Option<IpAddr>,
+    pub(crate) what: String,
+    status: u16,
+    request_id: Option<String>,
+}
+
+pub(crate) struct AuditLog {
+    service: &'static str,
+    store: Store,
+    keep_for: Duration,
+    queue: Mutex<Queue>,
+}
+
+struct Queue {
+    entries: Vec<Entry>,
+    refusals: Vec<Entry>,
+    dropped: u64,
+    /// When each address last got an entry for a refusal, Unix seconds.
+    refused_at: LruCache<Option<IpAddr>, u64>,
+}
+
+impl AuditLog {
+    pub(crate) fn new(service: &'static str, store: Store, keep_days: u16) -> Self {
+        let queue = Queue {
+            entries: Vec::new(),
+            refusals: Vec::new(),
+            dropped: 0,
+            refused_at: LruCache::new(ADDRESSES_MAX),
+        };
+        let keep_for = Duration::from_hours(24 * u64::from(keep_days.max(1)));
+        Self {
+            service,
+            store,
+            keep_for,
+            queue: Mutex::new(queue),
+        }
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn entry(&self, event: Event, call: &Call, who: &Identity, status: StatusCode) -> Entry {
+        let shown = |text: &str| hide_passwords(text).chars().take(TEXT_MAX_CHARS).collect();
+        Entry {
+            at: self.store.now(),
+            event,
+            service: self.service,
+            who: who.name.clone(),
+            key_id: who.id.clone(),
+            tenant: who.tenant.clone(),
+            from: call.from,
+            what: shown(&format!("{} {}", call.method, without_callback_token(call.uri.path()))),
+            status: status.as_u16(),
+            request_id: call.request_id.as_ref().and_then(|id| id.to_str().ok()).map(shown),
+        }
+    }
+
+    /// Never waits.
+    pub(crate) fn add(&self, entry: Entry) {
+        let mut queue = self.queue();
+        if queue.entries.len() < WAITING_MAX {
+            queue.entries.push(entry);
+        } else {
+            queue.dropped += 1;
+        }
+    }
+
+    /// Writes an entry before its request is answered. If that fails, it waits in the queue.
+    pub(crate) async fn add_now(&self, entry: Entry) {
+        if self.write(&self.new_key(), std::slice::from_ref(&entry)).await.is_err() {
+            self.add(entry);
+        }
+    }
+
+    pub(crate) fn add_refusal(&self, call: &Call, who: &Identity, status: StatusCode) {
+        let (now, network, mut queue) = (self.store.now(), call.from.map(client_network), self.queue());
+        let is_recent = |at: &u64| now.abs_diff(*at) < REFUSAL_GAP.as_secs();
+        let known = &queue.refused_at;
+        let is_full = known.len() == ADDRESSES_MAX.get() && known.peek_lru().is_some_and(|(_, at)| is_recent(at));
+        if !is_full && !known.peek(&network).is_some_and(is_recent) && queue.refusals.len() < ADDRESSES_MAX.get() {
+            queue.refused_at.put(network, now);
+            queue.refusals.push(self.entry(Event::Refused, call, who, status));
+        }
+    }
+
+    fn new_key(&self) -> String {
+        format!("{AUDIT_PREFIX}{:013}-{}", (self.store.clock)(), new_id())
+    }
+
+    async fn write(&self, key: &str, entries: &[Entry]) -> Result<(), ApiError> {
+        self.store.put(key, &entries, Some(self.keep_for)).await
+    }
+
+    /// Empties the queue again and again until `shutdown`, and once after it.
+    pub(crate) async fn keep_writing(&self, beat: Heartbeat, shutdown: Shutdown) {
+        beat.ok();
+        let mut is_running = true;
+        while is_running {
+            is_running = shutdown.sleep(WRITE_EVERY).await;
+            for entries in self.take().await.chunks(RECORD_ENTRIES_MAX) {
+                // Every attempt has the same key, so an unknown outcome doubles nothing.
+                let key = self.new_key();
+                while let Err(error) = self.write(&key, entries).await {
+                    beat.failed(&error.detail);
+                    if !shutdown.sleep(10 * WRITE_EVERY).await {
+                        return tracing::warn!(error = error.detail, "the last entries of the audit log are lost");
+                    }
+                }
+                beat.ok();
+            }
+        }
+    }
+
+    async fn take(&self) -> Vec<Entry> {
+        let (mut entries, refusals, dropped) = {
+            let queue = &mut *self.queue();
+            (
+                std::mem::take(&mut queue.entries),
+                std::mem::take(&mut queue.refusals),
+                std::mem::take(&mut queue.dropped),
+            )
+        };
+        // Other servers refuse the same addresses. Only the one that gets an address's lock writes an entry.
+        let lock = |entry: &Entry| BatchOp::Lock {
+            key: format!("{AUDIT_PREFIX}refused:{}", json!(entry.from.map(client_network))),
+            // A little shorter, so that it is free when the next entry is due.
+            ttl_sec: Some(REFUSAL_GAP.as_secs_f64() - 2.0),
+            owner: None,
+        };
+        let locks = self
+            .store
+            .kv
+            .batch(refusals.iter().map(lock).collect(), false)
+            .await
+            .unwrap_or_default();
+        let is_taken = |index: usize| matches!(locks.get(index), Some(OpResult::Lock(answer)) if !answer.ok);
+        entries.extend(
+            refusals
+                .into_iter()
+                .enumerate()
+                .filter(|(index, _)| !is_taken(*index))
+                .map(|(_, entry)| entry),
+        );
+        if dropped > 0 {
+            let entry = self.entry(
+                Event::Dropped,
+                &Call::default(),
+                &Identity::default(),
+                StatusCode::SERVICE_UNAVAILABLE,
+            );
+            entries.push(Entry {
+                what: format!("{dropped} entries did not fit into the queue"),
+                ..entry
+            });
+        }
+        entries
+    }
+
+    /// Up to `limit` entries, the last written first, and where the next list continues. An entry's id is `RECORD.INDEX`.
+    pub(crate) async fn read(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<Value>, Option<String>), ApiError> {
+        // A record's key sorts before the ids of its entries, so a scan backwards from an id begins with that record.
+        let (mut items, mut next) = (Vec::new(), after.map(|id| format!("{AUDIT_PREFIX}{id}")));
+        for _ in 0..PAGES_MAX {
+            let page = self
+                .store
+                .kv
+                .scan(AUDIT_PREFIX, next.as_deref(), PAGE, true)
+                .await
+                .map_err(unavailable)?;
+            for record in page.items.iter().flatten() {
+                let entries: Vec<Value> = self.store.open(record).unwrap_or_default();
+                for (index, mut entry) in entries.into_iter().enumerate().rev() {
+                    let id = format!("{}.{index:03}", &record.key[AUDIT_PREFIX.len()..]);
+                    if after.is_none_or(|after| id.as_str() < after) {
+                        entry["id"] = id.as_str().into();
+                        items.push(entry);
+                    }
+                    if items.len() == limit {
+                        return Ok((items, Some(id)));
+                    }
+                }
+            }
+            next = page.next;
+            if next.is_none() {
+                break;
+            }
+        }
+        Ok((items, next.map(|key| key[AUDIT_PREFIX.len()..].to_owned())))
+    }
+}

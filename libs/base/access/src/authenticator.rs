@@ -1,0 +1,184 @@
+//! Finds out whose a credential is.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use http::header::WWW_AUTHENTICATE;
+use http::{HeaderValue, StatusCode};
+use http_client::Credentials;
+use kv_client::Kv;
+use service::Tasks;
+use service::auth::{Principal, SecurityArgs};
+use service::clock::WallClock;
+use service::http::ApiError;
+use service::secrets::KEY_PREFIX;
+
+use crate::audit::AuditLog;
+use crate::jwt::{Issuer, JwtError};
+use crate::mirror::{Mirror, STALE_AFTER};
+use crate::secret::Secret;
+use crate::store::Store;
+use crate::token::{self, DERIVED, LINK};
+
+/// Everything that a server of a closed installation knows about credentials.
+pub(crate) struct Authenticator {
+    pub(crate) secret: Secret,
+    pub(crate) proxy_proof: String,
+    /// `None` for a server without `KV_URL`.
+    pub(crate) stored: Option<Arc<Stored>>,
+    issuer: Option<Arc<Issuer>>,
+    /// Open streams, by tenant and key.
+    pub(crate) streams: Mutex<HashMap<(String, String), Arc<()>>>,
+}
+
+/// The parts that need the KV.
+pub(crate) struct Stored {
+    pub(crate) store: Store,
+    pub(crate) mirror: Mirror,
+    pub(crate) audit: AuditLog,
+}
+
+/// A credential that counts.
+#[derive(Debug)]
+pub(crate) struct Accepted {
+    pub(crate) principal: Principal,
+    /// Unix seconds.
+    pub(crate) expires_at: Option<u64>,
+}
+
+impl Authenticator {
+    pub(crate) fn new(
+        name: &'static str,
+        settings: &SecurityArgs,
+        secret: Secret,
+        kv: Option<Kv>,
+        credentials: &Credentials,
+        clock: WallClock,
+    ) -> Self {
+        let store = kv.map(|kv| Store::new(kv, &secret, Arc::clone(&clock)));
+        let issuer = settings.jwt_issuer.as_deref().zip(settings.jwt_audience.as_deref());
+        let issuer =
+            issuer.map(|(url, audience)| Arc::new(Issuer::new(url, audience, credentials, store.clone(), clock)));
+        let stored = store.map(|store| {
+            let audit = AuditLog::new(name, store.clone(), settings.audit_keep_days);
+            Arc::new(Stored {
+                mirror: Mirror::new(store.clone()),
+                audit,
+                store,
+            })
+        });
+        Self {
+            proxy_proof: text::hex(&secret.derive("proxy")[..16]),
+            secret,
+            stored,
+            issuer,
+            streams: Mutex::default(),
+        }
+    }
+
+    /// Starts its loops. Only with `needs_keys` does the server's readiness depend on any of them.
+    pub(crate) fn start(&self, tasks: &Tasks, needs_keys: bool) {
+        if let Some(stored) = self.stored.clone() {
+            let (audited, silence) = (
+                Arc::clone(&stored),
+                if needs_keys { STALE_AFTER } else { Duration::MAX },
+            );
+            tasks.spawn("keys", silence, async move |beat, shutdown| {
+                if !needs_keys {
+                    beat.ok();
+                }
+                stored.mirror.follow(beat, shutdown).await;
+            });
+            tasks.spawn("audit", Duration::MAX, async move |beat, shutdown| {
+                audited.audit.keep_writing(beat, shutdown).await
+            });
+        }
+        if let Some(issuer) = self.issuer.clone() {
+            tasks.spawn("jwt", Duration::MAX, async move |beat, shutdown| {
+                issuer.follow(beat, shutdown).await
+            });
+        }
+    }
+
+    pub(crate) fn stored(&self) -> Result<&Arc<Stored>, ApiError> {
+        self.stored.as_ref().ok_or_else(|| {
+            unauthorized(
+                "this server has no KV_URL, so it knows only derived keys, such as that of `dronedispatch key metrics`",
+            )
+        })
+    }
+
+    /// Checks a credential. The token of a log-in link counts only if the request `is_login`.
+    ///
+    /// # Errors
+    /// 401, or 503 if this server's knowledge is too old.
+    pub(crate) async fn check(&self, credential: Option<&str>, is_login: bool) -> Result<Accepted, ApiError> {
+        let credential = credential.ok_or_else(|| {
+            unauthorized("a key is needed: send `Authorization: Bearer KEY`, or set API_KEY for our programs")
+        })?;
+        if let Some(issuer) = self.issuer.as_ref().filter(|_| !credential.starts_with(KEY_PREFIX)) {
+            return match issuer.verify(credential).await {
+                Ok(claims) => Ok(Accepted {
+                    principal: claims.principal,
+                    expires_at: Some(claims.expires_at),
+                }),
+                Err(JwtError::Invalid(reason)) => Err(unauthorized(&format!("the JWT is not valid: {reason}"))),
+                Err(JwtError::NoKeys) => Err(cannot_check("the keys of JWT_ISSUER are not known")),
+            };
+        }
+        let id = token::id_of(credential)
+            .ok_or_else(|| unauthorized("the key is incomplete or mistyped; expected dd_ID_SECRET"))?;
+        if id.starts_with(DERIVED) {
+            let identity = self.secret.identify(id, credential);
+            let identity =
+                identity.ok_or_else(|| unauthorized("the key was derived from another SECRET than this server has"))?;
+            return Ok(Accepted {
+                principal: identity.into(),
+                expires_at: None,
+            });
+        }
+        if id.starts_with(LINK) && !is_login {
+            return Err(unauthorized("the token of a log-in link counts only for POST /session"));
+        }
+        self.stored()?.check(id, &token::sha256(credential)).await
+    }
+}
+
+impl Stored {
+    async fn check(&self, id: &str, sha256: &str) -> Result<Accepted, ApiError> {
+        let look_up = || {
+            let now = self.store.now();
+            if !self.mirror.is_fresh(now) {
+                return Err(cannot_check("the KV does not answer"));
+            }
+            let entry = self.mirror.find(id, sha256, now);
+            let entry = entry.ok_or_else(|| unauthorized("the key is unknown, revoked or expired"))?;
+            Ok(Accepted {
+                principal: entry.principal.clone(),
+                expires_at: entry.record.expires_at,
+            })
+        };
+        if let Ok(accepted) = look_up() {
+            return Ok(accepted);
+        }
+        // Another server may have made the key a moment ago.
+        drop(Box::pin(self.mirror.catch_up()).await);
+        look_up()
+    }
+}
+
+impl fmt::Debug for Authenticator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Authenticator")
+    }
+}
+
+pub(crate) fn unauthorized(detail: &str) -> ApiError {
+    ApiError::new(StatusCode::UNAUTHORIZED, detail).with_header(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))
+}
+
+fn cannot_check(reason: &str) -> ApiError {
+    ApiError::unavailable(format!("the key cannot be checked: {reason}")).retry_after_sec(1)
+}

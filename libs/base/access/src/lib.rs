@@ -1,0 +1,233 @@
+//! Who is let in when `SECURE=1` is set. Every server makes one [`Access`] from its settings; docs/security.md is the manual.
+//!
+//! A request goes down this list:
+//!
+//! - `guard`: compares its sender with the route's right, and tells `audit`. `streams`: what stays open after that.
+//! - [`credential`]: finds the key, JWT or cookie in its headers. `token`: the form of our own.
+//! - `authenticator`: whose that is. It asks `secret` for derived keys, `mirror` for stored ones and sessions, and `jwt`.
+//!
+//! Beside that, `api` makes and removes keys and sessions, as [`openapi`] describes. `record` is what is kept of them, and `store`
+//! seals it in the KV.
+
+mod api;
+mod audit;
+mod authenticator;
+pub mod credential;
+mod guard;
+mod jwt;
+mod mirror;
+pub mod openapi;
+mod record;
+mod secret;
+mod store;
+mod streams;
+#[cfg(test)]
+mod tests;
+mod token;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::HeaderValue;
+use http_client::{Credentials, Tls};
+use kv_client::{Kv, KvError, Options};
+use service::Tasks;
+use service::auth::{DEFAULT_TENANT, Guard, Right};
+use service::clock::{WallClock, system_clock};
+use service::door::DoorArgs;
+use service::http::{ApiError, Limits, Routes};
+use service::settings::SettingError;
+use service::tls::{FileError, RELOAD_EVERY};
+
+use crate::authenticator::Authenticator;
+pub use crate::guard::CLIENT_HEADER;
+use crate::guard::RouteGuard;
+pub use crate::secret::{ADMIN, CUSTOMER, METRICS, Secret, WORKFLOW_STEP, new_secret};
+pub use crate::store::{AUDIT_PREFIX, AUTH_PREFIX};
+
+/// Where a server reads the stored keys.
+#[derive(Debug, Clone, Copy)]
+pub enum KeySource<'a> {
+    /// From the KV at this URL. The server is not ready without them.
+    Required(&'a str),
+    /// Likewise, but they only matter for its metrics. Without a URL it accepts only derived keys.
+    Optional(Option<&'a str>),
+    /// From its own port: it is a kvfront.
+    Itself(SocketAddr),
+}
+
+/// A server's part in the installation's security: whom it lets in, and how it proves itself to others. The default is open. Clones
+/// share it.
+#[derive(Debug, Clone, Default)]
+pub struct Access {
+    door: Arc<DoorArgs>,
+    credentials: Credentials,
+    authenticator: Option<Arc<Authenticator>>,
+    needs_keys: bool,
+}
+
+impl Access {
+    /// Reads the secret and the certificates of the service `name`. Nothing is sent before [`Self::start`].
+    ///
+    /// # Errors
+    /// A setting or a file cannot be used.
+    pub fn new(name: &'static str, door: &DoorArgs, source: KeySource<'_>) -> Result<Self, SettingError> {
+        Self::with_clock(name, door, source, system_clock())
+    }
+
+    fn with_clock(
+        name: &'static str,
+        door: &DoorArgs,
+        source: KeySource<'_>,
+        clock: WallClock,
+    ) -> Result<Self, SettingError> {
+        let settings = &door.security;
+        settings.validate()?;
+        let mut credentials = Credentials {
+            authorization: None,
+            tls: settings.tls.load()?,
+        };
+        let mut authenticator = None;
+        if settings.is_on() {
+            let secret = Secret::new(settings.secret.required()?);
+            credentials.authorization = Some(secret.authorization(name, DEFAULT_TENANT));
+            let kv = source.client(credentials.clone())?;
+            authenticator = Some(Arc::new(Authenticator::new(
+                name,
+                settings,
+                secret,
+                kv,
+                &credentials,
+                clock,
+            )));
+        }
+        Ok(Self {
+            door: Arc::new(door.clone()),
+            credentials,
+            authenticator,
+            needs_keys: !matches!(source, KeySource::Optional(_)),
+        })
+    }
+
+    /// Starts the loops that keep keys and certificates current and write the audit log.
+    pub fn start(&self, tasks: &Tasks) {
+        if self.tls().is_mutual() {
+            let tls = self.tls().clone();
+            watch_files(tasks, "certificates", move || tls.error());
+        }
+        if let Some(authenticator) = &self.authenticator {
+            authenticator.start(tasks, self.needs_keys);
+        }
+    }
+
+    /// Whether requests need a key.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.authenticator.is_some()
+    }
+
+    /// What checks each request; `None` if nothing needs to.
+    #[must_use]
+    pub fn guard(&self) -> Option<Arc<dyn Guard>> {
+        let guard = RouteGuard {
+            authenticator: self.authenticator.clone(),
+            has_certificates: self.tls().is_mutual(),
+        };
+        (self.is_closed() || guard.has_certificates).then(|| Arc::new(guard) as _)
+    }
+
+    /// The usual limits of a server, with its door and its certificate.
+    #[must_use]
+    pub fn limits(&self) -> Limits {
+        Limits {
+            tls: self.tls().clone(),
+            ..Limits::from(DoorArgs::clone(&self.door))
+        }
+    }
+
+    /// `/keys`, `/session` and `/audit`. An open installation answers them with 404.
+    pub fn routes(&self) -> Routes {
+        api::routes(self.authenticator.clone())
+    }
+
+    /// What this service shows to others.
+    #[must_use]
+    pub fn credentials(&self) -> &Credentials {
+        &self.credentials
+    }
+
+    /// Its certificate, and whom it trusts.
+    #[must_use]
+    pub fn tls(&self) -> &Tls {
+        &self.credentials.tls
+    }
+
+    /// A client of the KV with these credentials.
+    ///
+    /// # Errors
+    /// The URL cannot be used.
+    pub fn kv(&self, url: &str, options: Options) -> Result<Kv, KvError> {
+        Kv::with_credentials(url, options, &self.credentials)
+    }
+
+    /// `Authorization` with another derived key; `None` in an open installation.
+    #[must_use]
+    pub fn authorization(&self, name: &str, tenant: &str) -> Option<HeaderValue> {
+        Some(self.authenticator.as_ref()?.secret.authorization(name, tenant))
+    }
+
+    /// What lb writes before a client's address in [`CLIENT_HEADER`]; `None` in an open installation.
+    #[must_use]
+    pub fn proxy_proof(&self) -> Option<&str> {
+        Some(&self.authenticator.as_ref()?.proxy_proof)
+    }
+
+    /// Checks that a credential has a right, for a server that has no router.
+    ///
+    /// # Errors
+    /// 401, 403, or 503 if that cannot be known now.
+    pub async fn check(&self, credential: Option<&str>, right: Right) -> Result<(), ApiError> {
+        match &self.authenticator {
+            Some(authenticator) => guard::authorize(&authenticator.check(credential, false).await?.principal, right),
+            None => Ok(()),
+        }
+    }
+
+    /// Makes a token that logs an administrator in, once and within ten minutes; `None` in an open installation.
+    ///
+    /// # Errors
+    /// 503: the KV does not take it.
+    pub async fn login_token(&self) -> Result<Option<String>, ApiError> {
+        match &self.authenticator {
+            Some(authenticator) => api::login_token(authenticator.stored()?).await.map(Some),
+            None => Ok(None),
+        }
+    }
+}
+
+impl KeySource<'_> {
+    fn client(self, mut credentials: Credentials) -> Result<Option<Kv>, SettingError> {
+        let url = match self {
+            Self::Optional(None) => return Ok(None),
+            Self::Required(url) | Self::Optional(Some(url)) => url.to_owned(),
+            Self::Itself(addr) => {
+                credentials.tls = credentials.tls.to_itself();
+                service::net::own_url(addr)
+            }
+        };
+        let kv = Kv::with_credentials(&url, Options::default(), &credentials);
+        kv.map(Some)
+            .map_err(|error| SettingError::refused("KV_URL (--kv-url)", &url, &error, "http://host:port"))
+    }
+}
+
+/// Shows in `/ready` why changed certificates are not in use. The server stays ready, because it still has the last good ones.
+pub fn watch_files(tasks: &Tasks, name: &'static str, error: impl Fn() -> Option<FileError> + Send + 'static) {
+    tasks.spawn(name, Duration::MAX, async move |beat, shutdown| {
+        beat.ok();
+        while shutdown.sleep(RELOAD_EVERY).await {
+            error().map_or_else(|| beat.ok(), |error| beat.failed(error));
+        }
+    });
+}

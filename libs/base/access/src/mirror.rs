@@ -1,0 +1,200 @@
+//! Each server's copy of all keys and sessions, so that a check needs no request to the KV.
+//!
+//! Whoever changes a record then writes `auth:revision`. The mirror reads that one key twice a second, and all records when it has
+//! changed. It does not use `GET /watch`, because a single watcher makes kvfront follow every write of every node. A read also proves
+//! that a quorum was reached, which a quiet stream does not.
+
+use std::collections::HashMap;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
+
+use kv_client::{KvError, RawValue, Version, Versioned};
+use serde::de::IgnoredAny;
+use service::auth::Principal;
+use service::http::ApiError;
+use service::{Heartbeat, Shutdown};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::record::{Record, key_of};
+use crate::store::{AUTH_PREFIX, Store, unavailable};
+
+/// A copy that was not confirmed for this long may hold revoked keys, and is not used.
+pub(crate) const STALE_AFTER: Duration = Duration::from_secs(30);
+
+const REVISION: &str = "auth:revision";
+const POLL_EVERY: Duration = Duration::from_millis(500);
+/// Requests with unknown keys cause extra reads, at least this far apart.
+const READ_GAP: Duration = Duration::from_millis(25);
+/// All records are read this often in any case, because a writer may die before it writes the revision.
+const SCAN_EVERY: Duration = Duration::from_secs(20);
+/// Longest wait of a request for such a read.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Records that are read at a time.
+const PAGE: usize = 1_000;
+
+pub(crate) struct Entry {
+    pub(crate) record: Record,
+    pub(crate) principal: Principal,
+    version: Version,
+}
+
+pub(crate) struct Mirror {
+    store: Store,
+    copy: RwLock<Snapshot>,
+    /// Asks for a read before the next poll.
+    is_wanted: Notify,
+    /// When the last read began, and how it ended.
+    last_read: watch::Sender<(Instant, Result<(), KvError>)>,
+}
+
+#[derive(Default)]
+struct Snapshot {
+    /// By their key in the KV.
+    entries: HashMap<String, Arc<Entry>>,
+    /// Unix seconds. The wall clock also counts the time that a machine was suspended.
+    confirmed_at: u64,
+}
+
+/// When all records were read, and the revision before that.
+type LastScan = Option<(Instant, Option<Version>)>;
+
+impl Mirror {
+    pub(crate) fn new(store: Store) -> Self {
+        Self {
+            store,
+            copy: RwLock::default(),
+            is_wanted: Notify::new(),
+            last_read: watch::Sender::new((Instant::now(), Ok(()))),
+        }
+    }
+
+    fn copy(&self) -> RwLockReadGuard<'_, Snapshot> {
+        self.copy.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn is_fresh(&self, now: u64) -> bool {
+        now.abs_diff(self.copy().confirmed_at) < STALE_AFTER.as_secs()
+    }
+
+    /// The entry that accepts the token with this id and hash.
+    pub(crate) fn find(&self, id: &str, sha256: &str, now: u64) -> Option<Arc<Entry>> {
+        let copy = self.copy();
+        let accepting = |id, sha256| {
+            copy.entries
+                .get(&key_of(id))
+                .filter(|entry| entry.record.accepts(sha256, now))
+        };
+        let entry = accepting(id, sha256)?;
+        if let Some(key_sha256) = &entry.record.key_sha256 {
+            accepting(&entry.principal.id, key_sha256)?;
+        }
+        Some(Arc::clone(entry))
+    }
+
+    /// The entries whose key in the KV begins with `prefix`, oldest first.
+    pub(crate) fn list(&self, prefix: &str) -> Vec<(String, Arc<Entry>)> {
+        let copy = self.copy();
+        let found = copy.entries.iter().filter(|(key, _)| key.starts_with(prefix));
+        let mut found: Vec<_> = found.map(|(key, entry)| (key.clone(), Arc::clone(entry))).collect();
+        found.sort_by_cached_key(|(_, entry)| (entry.record.created_at, entry.version.0.clone()));
+        found
+    }
+
+    /// Tells all mirrors that records have changed.
+    pub(crate) async fn announce(&self) -> Result<(), ApiError> {
+        let written = self.store.kv.put(REVISION, &rand::random::<u32>()).await;
+        written
+            .map_err(|error| ApiError::outcome_unknown(format!("not all servers know of the change yet: {error}")))?;
+        self.is_wanted.notify_one();
+        Ok(())
+    }
+
+    /// Returns when the copy has every change that was announced before this call.
+    pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
+        let (asked, mut last_read) = (Instant::now(), self.last_read.subscribe());
+        // The loop reads, so that all who wait share one read and none of them can cancel it.
+        self.is_wanted.notify_one();
+        match timeout(CATCH_UP_TIMEOUT, last_read.wait_for(|(begun, _)| *begun > asked)).await {
+            Ok(Ok(read)) => read.1.clone().map_err(unavailable),
+            _ => Err(ApiError::unavailable("the keys could not be read in time").retry_after_sec(1)),
+        }
+    }
+
+    async fn read(&self, scanned: &mut LastScan) -> Result<(), KvError> {
+        let now = self.store.now();
+        let revision = self
+            .store
+            .kv
+            .get::<IgnoredAny>(REVISION)
+            .await?
+            .map(|item| item.version);
+        let is_current = matches!(scanned, Some((at, known)) if *known == revision && at.elapsed() < SCAN_EVERY);
+        let entries = if is_current { None } else { Some(self.scan().await?) };
+        let mut copy = self.copy.write().unwrap_or_else(PoisonError::into_inner);
+        copy.confirmed_at = now;
+        if let Some(entries) = entries {
+            copy.entries = entries;
+            *scanned = Some((Instant::now(), revision));
+        }
+        Ok(())
+    }
+
+    async fn scan(&self) -> Result<HashMap<String, Arc<Entry>>, KvError> {
+        let (mut entries, mut after) = (HashMap::new(), None);
+        loop {
+            let page = self
+                .store
+                .kv
+                .scan::<Box<RawValue>>(AUTH_PREFIX, after.as_deref(), PAGE, false)
+                .await?;
+            entries.extend(
+                page.items
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|item| Some((item.key.clone(), self.entry(item)?))),
+            );
+            after = page.next;
+            if after.is_none() {
+                return Ok(entries);
+            }
+        }
+    }
+
+    /// Most records have not changed, and need not be opened again.
+    fn entry(&self, item: Versioned<Box<RawValue>>) -> Option<Arc<Entry>> {
+        if let Some(known) = self
+            .copy()
+            .entries
+            .get(&item.key)
+            .filter(|known| known.version == item.version)
+        {
+            return Some(Arc::clone(known));
+        }
+        let record: Record = self.store.open(&item)?;
+        Some(Arc::new(Entry {
+            principal: record.identity.clone().into(),
+            record,
+            version: item.version,
+        }))
+    }
+
+    /// Keeps the copy current until `shutdown`.
+    pub(crate) async fn follow(&self, beat: Heartbeat, shutdown: Shutdown) {
+        let polling = async {
+            let mut scanned = None;
+            loop {
+                let begun = Instant::now();
+                let result = self.read(&mut scanned).await;
+                match &result {
+                    Ok(()) => beat.ok(),
+                    Err(error) => beat.failed(error),
+                }
+                self.last_read.send_modify(|last| *last = (begun, result));
+                sleep(READ_GAP).await;
+                let _ = timeout(POLL_EVERY - READ_GAP, self.is_wanted.notified()).await;
+            }
+        };
+        shutdown.token().run_until_cancelled(polling).await;
+    }
+}

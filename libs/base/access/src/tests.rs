@@ -1,0 +1,249 @@
+//! What takes hours or days, under a clock that the test sets. `tests/secure/run` tries everything else on the real programs.
+
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+
+use axum::Router;
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use http_client::{Client, Method, Options};
+use kv_client::testing::FakeKv;
+use ring::signature::{Ed25519KeyPair, KeyPair as _};
+use serde_json::{Value, json};
+use service::door::DoorArgs;
+use service::http::{Limits, Server, serve_router};
+use service::metrics::Metrics;
+use service::testing::eventually;
+use service::{Shutdown, Tasks};
+use tokio::net::TcpListener;
+
+use crate::{ADMIN, Access, KeySource, Secret};
+
+const SECRET: &str = "a secret for tests, long enough to be taken";
+const START_SEC: u64 = 1_800_000_000;
+const HOUR: u64 = 3_600;
+
+struct Installation {
+    access: Access,
+    url: String,
+    now_sec: Arc<AtomicU64>,
+    tasks: Tasks,
+}
+
+async fn serve(router: Router, limits: Limits) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(serve_router(listener, router, limits, Shutdown::new()));
+    url
+}
+
+impl Installation {
+    async fn start(kv: &FakeKv, issuer: Option<&str>) -> Self {
+        let mut door = DoorArgs::default();
+        door.security.secure = Some(true);
+        door.security.secret.secret = Some(SECRET.to_owned().into());
+        door.security.jwt_issuer = issuer.map(str::to_owned);
+        door.security.jwt_audience = issuer.map(|_| "us".to_owned());
+        let now_sec = Arc::new(AtomicU64::new(START_SEC));
+        let time = Arc::clone(&now_sec);
+        let clock = Arc::new(move || time.load(Ordering::Relaxed) * 1_000);
+        let access = Access::with_clock("gateway", &door, KeySource::Required(&kv.url), clock).unwrap();
+        let tasks = Tasks::new(Shutdown::new());
+        access.start(&tasks);
+        let router = Server::new(tasks.clone(), Metrics::new("test"), 4_096, access.guard()).router(access.routes());
+        Self {
+            url: serve(router, access.limits()).await,
+            access,
+            now_sec,
+            tasks,
+        }
+    }
+
+    fn pass(&self, sec: u64) {
+        self.now_sec.fetch_add(sec, Ordering::Relaxed);
+    }
+
+    async fn send(&self, key: &str, method: Method, path: &str, body: &Value) -> http_client::Response {
+        let patience = std::time::Duration::from_secs(30);
+        let client = Client::new(&Default::default(), Options::new(patience, patience));
+        let request = client.request(method, format!("{}{path}", self.url));
+        request.header("x-api-key", key).json(body).send().await.unwrap()
+    }
+
+    async fn admin(&self, method: Method, path: &str, body: &Value) -> Value {
+        let key = Secret::new(SECRET).key(ADMIN, "default");
+        self.send(&key, method, path, body).await.json().await.unwrap()
+    }
+
+    /// The id and the secret of a new key.
+    async fn key(&self, expires_in_sec: Option<u64>) -> [String; 2] {
+        let new = json!({"name": "k", "roles": ["viewer"], "expires_in_sec": expires_in_sec});
+        let made = self.admin(Method::POST, "/keys", &new).await;
+        ["id", "key"].map(|field| made[field].as_str().unwrap().to_owned())
+    }
+
+    async fn log_in(&self, key: &str) -> Option<String> {
+        let answer = self.send(key, Method::POST, "/session", &Value::Null).await;
+        let cookie = answer.headers().get("set-cookie")?.to_str().unwrap();
+        cookie.split(['=', ';']).nth(1).map(str::to_owned)
+    }
+
+    async fn status(&self, key: &str) -> u16 {
+        let checked = self.access.check(Some(key), service::auth::Right::AnyKey).await;
+        checked.map_or_else(|error| error.status.as_u16(), |_| 200)
+    }
+}
+
+#[tokio::test]
+async fn keys_overlap_after_a_rotation_and_then_expire() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    let [id, old] = server.key(Some(10 * HOUR)).await;
+    let session = server.log_in(&old).await.unwrap();
+    server.pass(HOUR);
+    let rotated = server
+        .admin(
+            Method::POST,
+            &format!("/keys/{id}/rotate?overlap_sec={HOUR}"),
+            &Value::Null,
+        )
+        .await;
+    let new = rotated["key"].as_str().unwrap();
+    for (sec, expected) in [
+        (HOUR - 1, [200, 200, 200]),
+        (1, [200, 401, 401]),
+        (9 * HOUR - 1, [200, 401, 401]),
+        (1, [401; 3]),
+    ] {
+        server.pass(sec);
+        assert_eq!(
+            [
+                server.status(new).await,
+                server.status(&old).await,
+                server.status(&session).await
+            ],
+            expected
+        );
+    }
+}
+
+#[tokio::test]
+async fn sessions_last_twelve_hours_and_links_ten_minutes() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    let link = async || server.access.login_token().await.unwrap().unwrap();
+    let (first, late) = (link().await, link().await);
+    assert_eq!(server.status(&first).await, 401, "a link is no key");
+    let (one, other) = tokio::join!(server.log_in(&first), server.log_in(&first));
+    let session = one.xor(other).expect("exactly one log-in");
+    assert_eq!(server.log_in(&session).await, None, "a session cannot be renewed");
+    server.pass(600);
+    assert_eq!(server.log_in(&late).await, None);
+    server.pass(12 * HOUR - 601);
+    assert_eq!(server.status(&session).await, 200);
+    server.pass(1);
+    assert_eq!(server.status(&session).await, 401);
+}
+
+#[tokio::test]
+async fn a_mirror_without_news_for_thirty_seconds_answers_503() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    let [_, key] = server.key(None).await;
+    assert_eq!(server.status(&key).await, 200);
+    server.tasks.stop().await;
+    server.pass(29);
+    assert_eq!(server.status(&key).await, 200);
+    server.pass(1);
+    assert_eq!(server.status(&key).await, 503);
+    assert_eq!(
+        server.status(&Secret::new(SECRET).key(crate::METRICS, "default")).await,
+        200
+    );
+}
+
+#[tokio::test]
+async fn the_audit_log_is_read_in_pages_without_gaps() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    for number in 0..25 {
+        server
+            .admin(Method::DELETE, &format!("/keys/{number}"), &Value::Null)
+            .await;
+    }
+    let read = async |query: &str| {
+        server
+            .admin(Method::GET, &format!("/audit?{query}"), &Value::Null)
+            .await
+    };
+    let all = eventually("all entries", async || {
+        Some(read("").await).filter(|all| all["count"] == 25)
+    })
+    .await;
+    let (mut paged, mut query) = (Vec::new(), Some("limit=4".to_owned()));
+    while let Some(next) = query {
+        let page = read(&next).await;
+        paged.extend(page["items"].as_array().unwrap().clone());
+        query = page["next"].as_str().map(|next| format!("limit=4&after={next}"));
+    }
+    assert_eq!(json!(paged), all["items"]);
+}
+
+#[tokio::test]
+async fn an_issuers_keys_are_read_rarely_and_kept_for_a_day() {
+    let pair = |id: u8| Ed25519KeyPair::from_seed_unchecked(&[id; 32]).unwrap();
+    let encode = |bytes: &[u8]| BASE64_URL_SAFE_NO_PAD.encode(bytes);
+    let (document, reads) = (Arc::new(Mutex::new(Value::Null)), Arc::new(AtomicUsize::new(0)));
+    let (served, counted) = (Arc::clone(&document), Arc::clone(&reads));
+    let answer = move || {
+        counted.fetch_add(1, Ordering::Relaxed);
+        std::future::ready(served.lock().unwrap().to_string())
+    };
+    let url = serve(Router::new().fallback(answer), Limits::default()).await;
+    let publish = |id: u8| {
+        let key =
+            json!({"kty": "OKP", "crv": "Ed25519", "kid": id.to_string(), "x": encode(pair(id).public_key().as_ref())});
+        *document.lock().unwrap() = json!({"issuer": url, "jwks_uri": url, "keys": [key]});
+    };
+    let token = |id: u8| {
+        let claims = json!({"iss": url, "aud": "us", "sub": "s", "exp": 2 * START_SEC});
+        let parts = [json!({"alg": "EdDSA", "kid": id.to_string()}), claims];
+        let signed = parts.map(|part| encode(part.to_string().as_bytes())).join(".");
+        format!("{signed}.{}", encode(pair(id).sign(signed.as_bytes()).as_ref()))
+    };
+    publish(1);
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, Some(&url)).await;
+    eventually("the copy", async || {
+        kv.client().get::<Value>("auth:jwks").await.unwrap()
+    })
+    .await;
+    assert_eq!(
+        (server.status(&token(1)).await, server.status(&token(2)).await),
+        (200, 401)
+    );
+
+    publish(2);
+    let before = reads.load(Ordering::Relaxed);
+    server.pass(29);
+    assert_eq!(
+        (server.status(&token(2)).await, reads.load(Ordering::Relaxed)),
+        (401, before)
+    );
+    server.pass(1);
+    assert_eq!(
+        (server.status(&token(2)).await, server.status(&token(1)).await),
+        (200, 401)
+    );
+
+    *document.lock().unwrap() = Value::Null;
+    assert_eq!(
+        Installation::start(&kv, Some(&url)).await.status(&token(2)).await,
+        200,
+        "started while the issuer is down"
+    );
+    server.pass(24 * HOUR - 1);
+    assert_eq!(server.status(&token(2)).await, 200);
+    server.pass(1);
+    assert_eq!(server.status(&token(2)).await, 503);
+}

@@ -1,0 +1,30 @@
+//! `amqps://`: our own TLS connection to the broker, which lapin sees as a plain socket.
+//!
+//! So the broker's connection uses the same certificates as all others, and lapin needs no TLS stack of its own.
+
+use std::io;
+use std::os::fd::OwnedFd;
+
+use lapin::uri::AMQPAuthority;
+use service::tls::Tls;
+use tokio::net::{TcpStream, UnixStream};
+
+/// Connects to the broker. The connection ends when either side closes it.
+pub(super) async fn open(broker: &AMQPAuthority, tls: &Tls) -> io::Result<TcpStream> {
+    let socket = TcpStream::connect((broker.host.as_str(), broker.port)).await?;
+    socket.set_nodelay(true)?;
+    let (mut from_broker, mut to_broker) = tokio::io::split(tls.connect(socket, &broker.host).await?);
+    let (mut ours, lapins) = UnixStream::pair()?;
+    tokio::spawn(async move {
+        let (mut from_lapin, mut to_lapin) = ours.split();
+        let ended = tokio::select! {
+            ended = tokio::io::copy(&mut from_lapin, &mut to_broker) => ended,
+            ended = tokio::io::copy(&mut from_broker, &mut to_lapin) => ended,
+        };
+        if let Err(error) = ended {
+            tracing::info!(%error, "TLS with the broker ended");
+        }
+    });
+    // lapin takes only this type. It reads, writes and shuts down, which any stream socket can.
+    TcpStream::from_std(OwnedFd::from(lapins.into_std()?).into())
+}

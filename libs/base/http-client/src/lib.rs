@@ -1,0 +1,135 @@
+//! The HTTP client with which our programs call each other: hyper's pool, with the program's key and certificate.
+//!
+//! - A program with a certificate speaks TLS to `http://` addresses too. So no address changes when TLS is turned on, and none can be
+//!   forgotten.
+//! - A request that may have arrived is never sent again. Proxies from the environment are not used.
+//! - Errors never contain the URL, which may hold a password or a lock's token.
+//!
+//! reqwest can neither use TLS for `http://` nor read certificates again. With ring as rustls's provider it also makes `reqwest::Client::new`
+//! panic in every program that depends on `kv-client`.
+
+mod connector;
+mod error;
+mod request;
+mod response;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::HeaderValue;
+use http::header::InvalidHeaderValue;
+pub use http::{Method, StatusCode, header};
+use http_body_util::Full;
+use hyper_util::client::legacy;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+pub use tls::Tls;
+pub use url::Url;
+
+use crate::connector::Connector;
+pub use crate::error::{Error, with_causes};
+pub use crate::request::Request;
+pub use crate::response::Response;
+
+/// Idle connections are closed after this time, so that those to a replaced server disappear.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How a program proves who it is. The default proves nothing, which is enough for an open installation.
+#[derive(Debug, Clone, Default)]
+pub struct Credentials {
+    /// The header `Authorization`; see [`bearer`]. A password in the URL takes precedence.
+    pub authorization: Option<HeaderValue>,
+    /// Its certificate, and whom it trusts.
+    pub tls: Tls,
+}
+
+/// The value of `Authorization` for an API key or a JWT. `Debug` does not show it.
+///
+/// # Errors
+/// The key has characters that no header may have.
+pub fn bearer(key: &str) -> Result<HeaderValue, InvalidHeaderValue> {
+    let mut value = HeaderValue::try_from(format!("Bearer {}", key.trim()))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+/// The limits of a client.
+#[derive(Debug, Clone, Copy)]
+pub struct Options {
+    /// Longest time to make a connection. A TLS handshake may take as long again.
+    pub connect_timeout: Duration,
+    /// Longest time from the start of a request to the end of its answer.
+    pub timeout: Duration,
+    /// For answers without an end: the timeout begins anew with each piece.
+    pub is_streaming: bool,
+    /// Idle connections kept per server.
+    pub max_idle_connections: usize,
+    /// Most redirects that are followed. The key goes to no other origin.
+    pub max_redirects: usize,
+    /// For servers that are not ours, such as an identity provider: they get no key, and `http://` means no TLS.
+    pub is_foreign: bool,
+}
+
+impl Options {
+    /// For short requests to our own services.
+    #[must_use]
+    pub const fn new(connect_timeout: Duration, timeout: Duration) -> Self {
+        Self {
+            connect_timeout,
+            timeout,
+            is_streaming: false,
+            max_idle_connections: 32,
+            max_redirects: 0,
+            is_foreign: false,
+        }
+    }
+
+    /// For addresses that people type, which may lead to a proxy that redirects.
+    #[must_use]
+    pub const fn with_redirects(self) -> Self {
+        Self {
+            max_redirects: 10,
+            ..self
+        }
+    }
+}
+
+/// A client. Clones share its connections.
+#[derive(Debug, Clone)]
+pub struct Client {
+    pool: legacy::Client<Connector, Full<Bytes>>,
+    authorization: Option<HeaderValue>,
+    options: Options,
+}
+
+impl Client {
+    /// Does not connect yet.
+    #[must_use]
+    pub fn new(credentials: &Credentials, options: Options) -> Self {
+        let pool = legacy::Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .pool_max_idle_per_host(options.max_idle_connections)
+            .build(Connector::new(credentials.tls.clone(), &options));
+        let authorization = credentials.authorization.clone().filter(|_| !options.is_foreign);
+        Self {
+            pool,
+            authorization,
+            options,
+        }
+    }
+
+    /// Begins a request.
+    pub fn request(&self, method: Method, url: impl AsRef<str>) -> Request<'_> {
+        Request::new(self, method, url.as_ref())
+    }
+
+    /// Begins a `GET`.
+    pub fn get(&self, url: impl AsRef<str>) -> Request<'_> {
+        self.request(Method::GET, url)
+    }
+
+    /// Begins a `POST`.
+    pub fn post(&self, url: impl AsRef<str>) -> Request<'_> {
+        self.request(Method::POST, url)
+    }
+}

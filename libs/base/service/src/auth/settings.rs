@@ -1,0 +1,176 @@
+//! The settings for keys and certificates.
+
+use std::path::PathBuf;
+
+use clap::{Arg, ArgAction, Args};
+use http_client::{Credentials, Url, bearer};
+use tls::{Files, PemFile, Tls};
+
+use crate::secrets::{Hidden, RANDOM_BYTES_MIN};
+use crate::settings::{SettingError, switch};
+
+/// The part of `--help` with these settings.
+const HEADING: &str = "Security";
+
+/// For every server.
+#[derive(Debug, Clone, Default, Args)]
+pub struct SecurityArgs {
+    /// 1: every request needs a key. 0: none does. Unset: none does, and a server that others can reach warns of that
+    #[arg(long, env = "SECURE", default_missing_value = "1", num_args = 0..=1, require_equals = true, action = ArgAction::Set,
+        value_parser = switch, value_name = "1|0", help_heading = HEADING)]
+    pub secure: Option<bool>,
+
+    /// What `SECURE=1` needs.
+    #[command(flatten)]
+    pub secret: SecretArgs,
+
+    /// An identity provider whose tokens count as keys, exactly as their `iss` names it
+    #[arg(long, env = "JWT_ISSUER", value_name = "URL", help_heading = HEADING)]
+    pub jwt_issuer: Option<String>,
+
+    /// What these tokens must have in `aud`
+    #[arg(long, env = "JWT_AUDIENCE", value_name = "NAME", help_heading = HEADING)]
+    pub jwt_audience: Option<String>,
+
+    /// Days that entries of the audit log are kept, 1 to 3650
+    #[arg(long, env = "AUDIT_KEEP_DAYS", default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=3650),
+        value_name = "DAYS", help_heading = HEADING)]
+    pub audit_keep_days: u16,
+
+    /// TLS between services.
+    #[command(flatten)]
+    pub tls: TlsArgs,
+}
+
+impl SecurityArgs {
+    /// Whether requests need a key.
+    #[must_use]
+    pub fn is_on(&self) -> bool {
+        self.secure == Some(true)
+    }
+
+    /// Checks the settings together, and reads the certificates.
+    ///
+    /// # Errors
+    /// The first setting that cannot be used.
+    pub fn validate(&self) -> Result<(), SettingError> {
+        self.tls.load()?;
+        if !self.is_on() {
+            return Ok(());
+        }
+        self.secret.required()?;
+        let is_url = |text| Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
+        match (&self.jwt_issuer, &self.jwt_audience) {
+            (Some(issuer), _) if !is_url(issuer) => Err(SettingError::new(
+                "JWT_ISSUER (--jwt-issuer)",
+                format!("{issuer:?}"),
+                "https://host/path",
+            )),
+            (Some(_), None) | (None, Some(_)) => Err(SettingError::new(
+                "JWT_ISSUER and JWT_AUDIENCE",
+                "only one",
+                "both or neither",
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// For programs that derive their keys.
+#[derive(Debug, Clone, Default, Args)]
+pub struct SecretArgs {
+    /// The installation's secret, the same for all its programs: at least 32 random bytes, as `dronedispatch key secret` prints them
+    #[arg(long, env = "SECRET", value_name = "SECRET", hide_env_values = true, help_heading = HEADING)]
+    pub secret: Option<Hidden>,
+}
+
+impl SecretArgs {
+    /// The secret.
+    ///
+    /// # Errors
+    /// It is missing or too short.
+    pub fn required(&self) -> Result<&str, SettingError> {
+        let got = match self.secret.as_ref().map(|secret| secret.0.trim()) {
+            Some(secret) if secret.len() >= RANDOM_BYTES_MIN => return Ok(secret),
+            Some(secret) => format!("{} bytes", secret.len()),
+            None => "nothing, but SECURE=1 needs it".to_owned(),
+        };
+        let takes = format!("at least {RANDOM_BYTES_MIN} random bytes, as `dronedispatch key secret` prints them");
+        Err(SettingError::new("SECRET_FILE or SECRET", got, takes))
+    }
+}
+
+/// For every program.
+#[derive(Debug, Clone, Default, Args)]
+pub struct TlsArgs {
+    /// This program's certificate (PEM). With TLS_KEY and TLS_CA, all connections between services use TLS and need such a certificate
+    #[arg(long, env = "TLS_CERT", value_name = "FILE", help_heading = HEADING)]
+    pub tls_cert: Option<PathBuf>,
+
+    /// The private key of that certificate (PEM)
+    #[arg(long, env = "TLS_KEY", value_name = "FILE", help_heading = HEADING)]
+    pub tls_key: Option<PathBuf>,
+
+    /// The installation's certificate authority (PEM). Alone, it is only trusted for https:// and amqps:// addresses
+    #[arg(long, env = "TLS_CA", value_name = "FILE", help_heading = HEADING)]
+    pub tls_ca: Option<PathBuf>,
+
+    /// The authority's list of revoked certificates (PEM), unless TLS_CA contains it
+    #[arg(long, env = "TLS_CRL", value_name = "FILE", help_heading = HEADING)]
+    pub tls_crl: Option<PathBuf>,
+}
+
+impl TlsArgs {
+    /// Reads the files.
+    ///
+    /// # Errors
+    /// One is missing or cannot be used.
+    pub fn load(&self) -> Result<Tls, SettingError> {
+        let file = |setting, path: &Option<PathBuf>| path.as_deref().map(|path| PemFile::new(setting, path));
+        let (cert, key) = (file("TLS_CERT", &self.tls_cert), file("TLS_KEY", &self.tls_key));
+        match (cert, key, file("TLS_CA", &self.tls_ca), file("TLS_CRL", &self.tls_crl)) {
+            (None, None, None, None) => Ok(Tls::default()),
+            (None, None, Some(ca), crl) => Ok(Tls::trusting(ca, crl)?),
+            (Some(cert), Some(key), Some(ca), crl) => Ok(Tls::mutual(Files { cert, key, ca, crl })?),
+            _ => Err(SettingError::new(
+                "TLS_CERT, TLS_KEY and TLS_CA",
+                "not all of them",
+                "all three, or TLS_CA alone; TLS_CRL needs TLS_CA",
+            )),
+        }
+    }
+}
+
+/// For programs that only call.
+#[derive(Debug, Clone, Default, Args)]
+#[command(mut_args = after_subcommands_too)]
+pub struct ClientArgs {
+    /// An API key or a JWT, for an installation with SECURE=1
+    #[arg(long, env = "API_KEY", value_name = "KEY",  hide_env_values = true, help_heading = HEADING)]
+    pub api_key: Option<Hidden>,
+
+    /// Its certificate, and whom it trusts.
+    #[command(flatten)]
+    pub tls: TlsArgs,
+}
+
+/// Lets these flags follow a subcommand, as in `kv get KEY --tls-ca FILE`.
+fn after_subcommands_too(arg: Arg) -> Arg {
+    let is_ours = arg.get_help_heading() == Some(HEADING);
+    if is_ours { arg.global(true) } else { arg }
+}
+
+impl ClientArgs {
+    /// What the program shows to servers.
+    ///
+    /// # Errors
+    /// The key or a file cannot be used.
+    pub fn credentials(&self) -> Result<Credentials, SettingError> {
+        let authorization = self.api_key.as_ref().map(|key| bearer(&key.0)).transpose();
+        Ok(Credentials {
+            authorization: authorization
+                .map_err(|_| SettingError::new("API_KEY (--api-key)", "control characters", "one line with a key"))?,
+            tls: self.tls.load()?,
+        })
+    }
+}

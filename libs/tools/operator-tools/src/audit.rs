@@ -1,0 +1,51 @@
+//! `dronedispatch audit`: prints the audit log.
+
+use std::process::ExitCode;
+
+use http_client::Method;
+use serde_json::{Value, json};
+use service::settings::at_least_one;
+
+use crate::keys::AdminArgs;
+use crate::{ended, run, screen};
+
+/// Most entries of one answer of `GET /audit`.
+const PAGE: usize = 1_000;
+
+/// Show who has logged in, made keys, changed something or was refused; the newest entry last
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// How many of the newest entries
+    #[arg(long, default_value = "100", value_parser = at_least_one, value_name = "N")]
+    limit: usize,
+
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+/// The command.
+#[must_use]
+pub fn main(args: &Args) -> ExitCode {
+    ended(
+        run(|shutdown| async move { shutdown.token().run_until_cancelled(show(args)).await.unwrap_or(Ok(1)) }),
+        1,
+    )
+}
+
+async fn show(args: &Args) -> anyhow::Result<u8> {
+    let api = args.admin.connect()?;
+    let (mut entries, mut after) = (Vec::new(), Some(String::new()));
+    while let Some(query) = after.filter(|_| entries.len() < args.limit) {
+        let path = format!("/audit?limit={}{query}", PAGE.min(args.limit - entries.len()));
+        let mut page = api.call(Method::GET, &path, &Value::Null).await?;
+        entries.append(&mut serde_json::from_value(page["items"].take())?);
+        after = page["next"]
+            .as_str()
+            .map(|next| format!("&after={}", kv_api::encode_key(next)));
+    }
+    entries.reverse();
+    args.admin.print(
+        &json!(entries),
+        &screen::table(&entries, &["at", "event", "who", "from", "status", "what"]),
+    )
+}

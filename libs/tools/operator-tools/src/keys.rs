@@ -1,0 +1,231 @@
+//! `dronedispatch key`: makes, lists, rotates and revokes API keys.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use access::Secret;
+use anyhow::{Context as _, anyhow, bail};
+use clap::{Args as ClapArgs, Subcommand};
+use http_client::{Method, Url};
+use serde_json::{Value, json};
+use service::auth::{ClientArgs, DEFAULT_TENANT, Role, SecretArgs};
+use service::door::leads_here;
+use service::secrets::{KEY_PREFIX, secret_in};
+
+use crate::gateway::Gateway;
+use crate::ports::{self, PortBase};
+use crate::{ended, run, screen};
+
+/// The file in its data folder where `dronedispatch up --secure` keeps the secret.
+pub const SECRET_FILE_NAME: &str = "secret";
+
+/// Make, list, rotate and revoke the API keys of an installation with SECURE=1
+///
+/// It needs the installation's secret, or the API_KEY of an administrator. A new key is printed once, alone on standard output.
+#[derive(Debug, ClapArgs)]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Make a key
+    Create {
+        /// Who gets it; the audit log shows this name
+        name: String,
+        /// customer, viewer, operator, drone:ID, kv:PREFIX, metrics or admin; repeat it for several
+        #[arg(long, required = true, value_name = "ROLE")]
+        role: Vec<Role>,
+        /// Whose orders, webhooks and workflows it makes. Viewers, operators and admins read the orders of all tenants
+        #[arg(long, default_value = DEFAULT_TENANT, value_name = "NAME")]
+        tenant: String,
+        /// How long it counts, such as 12h or 90d; by default until it is revoked
+        #[arg(long, value_parser = seconds, value_name = "TIME")]
+        expires: Option<u64>,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// List all keys, without their secrets
+    List(AdminArgs),
+    /// Give a key a new secret and a new lifetime
+    Rotate {
+        /// Its id or name
+        key: String,
+        /// How long the old secret still counts; 0 ends it now
+        #[arg(long, default_value = "24h", value_parser = seconds, value_name = "TIME")]
+        overlap: u64,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// End a key, its sessions and its streams, everywhere within 2 s
+    Revoke {
+        /// Its id or name
+        key: String,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// Print a new secret for an installation
+    Secret,
+    /// Print the key for Prometheus. It is derived from the secret, so it also works while the KV is away
+    Metrics(SecretSource),
+}
+
+#[derive(Debug, ClapArgs)]
+struct SecretSource {
+    #[command(flatten)]
+    secret: SecretArgs,
+
+    /// The data folder of `dronedispatch up --secure`, whose secret counts if no other is given
+    #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
+    data_dir: PathBuf,
+}
+
+impl SecretSource {
+    fn is_given(&self) -> bool {
+        self.secret.secret.is_some()
+    }
+
+    fn read(&self) -> anyhow::Result<Secret> {
+        if self.is_given() {
+            return Ok(Secret::new(self.secret.required()?));
+        }
+        let path = self.data_dir.join(SECRET_FILE_NAME);
+        let text =
+            secret_in(&path, true).map_err(|why| anyhow!("no SECRET_FILE is set, and {path:?} (--data-dir): {why}"))?;
+        Ok(Secret::new(text.trim()))
+    }
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct AdminArgs {
+    /// lb, a gateway or a kvfront; by default lb on this machine
+    #[arg(long, env = "LB_URL", value_name = "URL")]
+    url: Option<String>,
+
+    #[command(flatten)]
+    port_base: PortBase,
+
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    source: SecretSource,
+
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+impl AdminArgs {
+    /// A client with the rights of an administrator: by `API_KEY`, else by a given secret, else by the data folder's secret.
+    pub(crate) fn connect(&self) -> anyhow::Result<Gateway> {
+        let url = self.port_base.url(self.url.as_deref(), ports::LB)?;
+        let mut credentials = self.client.credentials()?;
+        // A secret that merely lies in the current folder must not reach another installation.
+        let is_local = |url: Url| url.password().is_none() && leads_here(url.host_str().unwrap_or_default().as_bytes());
+        if credentials.authorization.is_none() && (self.source.is_given() || Url::parse(&url).is_ok_and(is_local)) {
+            let secret = self
+                .source
+                .read()
+                .context("this needs the installation's secret, or the API_KEY of an administrator")?;
+            credentials.authorization = Some(secret.authorization(access::ADMIN, DEFAULT_TENANT));
+        }
+        Gateway::with_credentials(&url, &credentials)
+    }
+
+    /// Prints the answer as JSON, or else `text`.
+    pub(crate) fn print(&self, answer: &Value, text: &str) -> anyhow::Result<u8> {
+        print_line(&if self.json { answer.to_string() } else { text.to_owned() })
+    }
+
+    fn print_new(&self, made: &Value) -> anyhow::Result<u8> {
+        let key = made["key"].as_str().context("the answer has no key")?;
+        screen::complain(&format!("key {}: keep it now, it is not shown again", made["name"]));
+        self.print(made, key)
+    }
+}
+
+fn seconds(text: &str) -> Result<u64, String> {
+    let time = text::time::duration_ms(text).and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+    time.map(|time| time.as_secs())
+        .ok_or_else(|| "a time such as 30m, 12h or 90d is expected".to_owned())
+}
+
+/// The command.
+#[must_use]
+pub fn main(args: &Args) -> ExitCode {
+    ended(run(|_| act(&args.action)), 1)
+}
+
+async fn act(action: &Action) -> anyhow::Result<u8> {
+    match action {
+        Action::Secret => print_line(&access::new_secret()),
+        Action::Metrics(secret) => print_line(&secret.read()?.key(access::METRICS, DEFAULT_TENANT)),
+        Action::Create {
+            name,
+            role,
+            tenant,
+            expires,
+            admin,
+        } => {
+            let new = json!({"name": name, "roles": role, "tenant": tenant, "expires_in_sec": expires});
+            admin.print_new(&admin.connect()?.call(Method::POST, "/keys", &new).await?)
+        }
+        Action::List(admin) => {
+            let keys = list(&admin.connect()?).await?;
+            admin.print(
+                &json!(keys),
+                &screen::table(&keys, &["id", "name", "tenant", "roles", "expires_at"]),
+            )
+        }
+        Action::Rotate { key, overlap, admin } => {
+            let api = admin.connect()?;
+            let path = format!("/keys/{}/rotate?overlap_sec={overlap}", id_of(&api, key).await?);
+            admin.print_new(&api.call(Method::POST, &path, &Value::Null).await?)
+        }
+        Action::Revoke { key, admin } => {
+            let api = admin.connect()?;
+            let id = id_of(&api, key).await?;
+            let revoked = api.call(Method::DELETE, &format!("/keys/{id}"), &Value::Null).await?;
+            admin.print(&revoked, &format!("revoked {id} {}", revoked["name"]))
+        }
+    }
+}
+
+fn print_line(text: &str) -> anyhow::Result<u8> {
+    screen::answer(&format!("{}\n", text.trim_end()))?;
+    Ok(0)
+}
+
+async fn list(api: &Gateway) -> anyhow::Result<Vec<Value>> {
+    Ok(serde_json::from_value(
+        api.call(Method::GET, "/keys", &Value::Null).await?["items"].take(),
+    )?)
+}
+
+/// The id of the key that `given` means: an id, a name, or a whole key that has leaked.
+async fn id_of(api: &Gateway, given: &str) -> anyhow::Result<String> {
+    let id = given
+        .strip_prefix(KEY_PREFIX)
+        .and_then(|rest| rest.split('_').next())
+        .unwrap_or(given);
+    let keys = list(api).await?;
+    if keys.iter().any(|key| key["id"] == id) {
+        return Ok(id.to_owned());
+    }
+    let named: Vec<_> = keys
+        .iter()
+        .filter(|key| key["name"] == given)
+        .filter_map(|key| key["id"].as_str())
+        .collect();
+    match named[..] {
+        [id] => Ok(id.to_owned()),
+        [] => bail!("no key has the id or name {given:?}; `dronedispatch key list` shows all"),
+        _ => bail!(
+            "several keys have the name {given:?}; choose one by its id: {}",
+            named.join(", ")
+        ),
+    }
+}

@@ -1,0 +1,66 @@
+//! Calls to the other services of this installation, when they ask for keys or certificates.
+//!
+//! A step acts for the tenant of its workflow, with a derived key. Only the addresses that `SERVICES` gives to our own names
+//! get that key. Nobody can register a service through the API and receive it.
+
+use std::time::{Duration, Instant};
+
+use access::{Access, CUSTOMER, WORKFLOW_STEP};
+use http::header::AUTHORIZATION;
+use http_client::{Client, Error, Options};
+use outbound::{Reply, Request, SendError};
+use service::auth::DEFAULT_TENANT;
+
+/// The names of our own services in `SERVICES`.
+pub(crate) const NAMES: [&str; 3] = ["gateway", "distributor", "workflow"];
+
+/// A service that does not accept a connection by then counts as away.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone)]
+pub(crate) struct OwnServices {
+    client: Client,
+    access: Access,
+}
+
+impl OwnServices {
+    /// `None` if they ask for nothing, and are called like any other.
+    pub(crate) fn new(access: &Access) -> Option<Self> {
+        let client = Client::new(access.credentials(), Options::new(CONNECT_TIMEOUT, CONNECT_TIMEOUT));
+        access.guard().map(|_| Self {
+            client,
+            access: access.clone(),
+        })
+    }
+
+    pub(crate) async fn send(&self, service: &str, tenant: &str, mut request: Request<'_>) -> Result<Reply, SendError> {
+        // At the gateway an operator reaches the orders of all tenants, and ids in a workflow may come from anybody.
+        let name = if service == "gateway" && tenant != DEFAULT_TENANT {
+            CUSTOMER
+        } else {
+            WORKFLOW_STEP
+        };
+        if let Some(key) = self.access.authorization(name, tenant) {
+            request.headers.insert(AUTHORIZATION, key);
+        }
+        let failed = |error| match error {
+            Error::Invalid(why) => SendError::Unusable(why),
+            Error::Connect(why) => SendError::NoConnection(why),
+            error => SendError::NoAnswer(error.to_string()),
+        };
+        let (begun, call) = (Instant::now(), self.client.request(request.method, request.url));
+        let answer = call
+            .headers(request.headers)
+            .body(request.body)
+            .timeout(request.timeout)
+            .send()
+            .await
+            .map_err(failed)?;
+        Ok(Reply {
+            status: answer.status(),
+            headers: answer.headers().clone(),
+            body: answer.beginning(request.reply_max_bytes).await.map_err(failed)?.into(),
+            took: begun.elapsed(),
+        })
+    }
+}
