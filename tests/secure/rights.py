@@ -1,0 +1,143 @@
+"""Every route of every server, with every role."""
+
+import concurrent.futures
+import re
+
+from installation import PATIENCE_SEC, wait_for
+
+ROLES = {"customer": "customer", "viewer": "viewer", "operator": "operator", "drone": "drone:x", "kv": "kv:x", "metrics": "metrics", "admin": "admin"}
+PUBLIC, NOBODY, ANY = "public", "nobody", " ".join(ROLES)
+STAFF = "viewer operator"
+
+# Who passes besides admin; the first pattern that fits counts. This is written from docs/security.md, not from the code.
+# Each part of a path is tried as `x`, which the role kv:x may use and the role drone:x may not.
+COMMON = [
+    (r"GET (/api/v1(/workflows)?)?/(health|ready|health/live|health/ready|openapi.json)|POST /session", PUBLIC),
+    (r"GET (/api/v1)?/(metrics|health/detailed)", "metrics"),
+    (r"(GET|DELETE) /session", ANY),
+    (r"\w+ /keys.*|GET /audit|GET /rights", ""),
+]
+TABLES = {
+    "gateway": [
+        (r"GET /(|dashboard.*|track/x|docs)", PUBLIC),
+        (r"GET /(zones|deliveries/x|deliveries/x/route|drones/x)", f"customer drone {STAFF}"),
+        (r"GET /(deliveries|events)", f"customer {STAFF}"),
+        (r"POST /deliveries", "customer"),
+        (r"DELETE /deliveries/x", "customer operator"),
+        (r"GET /(drones|stats|playback|cluster.*|chaos)", STAFF),
+        (r"POST /chaos/x/x", "operator"),
+    ],
+    "kvfront": [
+        (r"GET /(cluster|ring)", STAFF),
+        (r"(GET|PUT|DELETE) /kv/(cas|batch)", ""),
+        (r"\w+ /kv/", "kv drone"),  # refused as an empty key
+        (r"\w+ /(kv|kv/.+|lock/.+|explain/x|watch)", "kv"),
+    ],
+    "kvstore_a": [(r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock).*", "")],
+    "distributor": [
+        (r"GET /api/v1/(distribution|destinations|reporting)/.*", f"customer {STAFF}"),
+        (r"POST /api/v1/distribution/(export|erase)", ""),
+        (r"\w+ /api/v1/distribution/.*", "operator"),
+        (r"\w+ /api/v1/(destinations|reporting)/.*", "customer operator"),
+    ],
+    "workflow": [
+        (r"POST /api/v1/workflows/callbacks/x/x", PUBLIC),
+        (r"GET /api/v1/.*|POST /api/v1/workflows/bulk/status", STAFF),
+        (r"POST .*/decide", "customer operator"),
+        (r"\w+ .*/(workflow-definitions.*|services/x|cleanup|webhooks)", ""),
+        (r"POST /api/v1/(workflows.*|events)", "operator"),
+    ],
+    "dispatcher": [],
+    "drone": [],
+    "lb": [],
+}
+# The KV checks keys once it has understood the request.
+KV_BODY = {"value": 1, "key": "x", "old": None, "new": 1, "ops": [{"op": "get", "key": "x"}]}
+FOREIGN_PAGE = {"Origin": "https://foreign.example", "Sec-Fetch-Site": "cross-site"}
+
+
+def routes_of(system, server):
+    """The server's own table. lb answers two paths itself."""
+    if server == "lb":
+        return ["GET /ready", "GET /metrics"]
+    table = system.call(server, "GET /rights", system.admin).body["items"]
+    return ["GET /rights", *(f"{route['method']} {re.sub('{.*?}', 'x', route['path'])}" for route in table)]
+
+
+def check_routes(checks, system):
+    keys = {name: system.key(role, tenant="walk") for name, role in ROLES.items()}
+    revoked = system.key("admin")
+    system.revoke(revoked)
+
+    def faults(server, route):
+        allowed = next((who for pattern, who in COMMON + TABLES[server] if re.fullmatch(pattern, route)), None)
+        if allowed is None:
+            return [f"{route} is not in this test's table"]
+        is_change = not route.startswith("GET")
+        line, body = (f"{route}?prefix=x&token=x", KV_BODY) if server == "kvfront" and "session" not in route else (route, [[]])
+        without_key = None if allowed == PUBLIC and route != "POST /session" else 401
+        cases = [("no key", None, {}, without_key), ("a revoked key", revoked, {}, without_key)]
+        for role, key in keys.items():
+            passes = allowed != NOBODY and (allowed == PUBLIC or role in ["admin", *allowed.split()])
+            cases.append((role, key, {}, None if passes else 403))
+        if is_change:
+            cases.append(("a foreign page", system.admin, FOREIGN_PAGE, 403))
+        found = []
+        for who, key, headers, refusal in cases:
+            status = system.call(server, line, key, body if is_change else None, headers).status
+            if status != refusal if refusal else status in (0, 401, 403, 429) or status >= 500:
+                found.append(f"{route} with {who}: {status}")
+        if not is_change and without_key and system.call(server, line.replace("GET", "HEAD")).status != 401:
+            found.append(f"HEAD for {route}")
+        return found
+
+    for server in TABLES:
+        wait_for(lambda: system.call(server, "GET /metrics", revoked).status == 401, PATIENCE_SEC, 0.05)
+        routes = routes_of(system, server)
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            wrong = sum(pool.map(faults, [server] * len(routes), routes), [])
+        checks.check(f"{server}: {len(routes)} routes let in exactly who they should", not wrong, wrong)
+        shown = ["checks" in system.call(server, "GET /ready", key).body for key in (None, keys["viewer"], keys["metrics"])]
+        checks.check(f"{server}: the details of /ready need the role metrics", shown == [False, False, True], shown)
+    odd = ["//deliveries", "/deliveries/", "/dashboard/../deliveries/x", "/health/../stats", "/%64eliveries", "/nothing"]
+    answers = {path: system.call("lb", f"GET {path}").status for path in odd}
+    checks.check("other spellings of a path need a key too", set(answers.values()) == {401}, answers)
+
+
+def changes(key, value):
+    """Every way to change a key or its lock."""
+    ops = [{"op": op, "key": key, "value": value, "old": None, "new": value} for op in ("put", "cas", "delete", "lock", "unlock")]
+    return [
+        (f"PUT /kv/{key}", {"value": value}), ("POST /kv/cas", ops[1]), (f"DELETE /kv/{key.replace(':', '%3A')}", None),
+        *((f"POST /lock/{verb}/{key}?token=t", None) for verb in ("acquire", "renew", "release")),
+        *(("POST /kv/batch", {"ops": [op]}) for op in ops),
+    ]
+
+
+def check_kv(checks, system):
+    def statuses(key, requests, server="kvfront"):
+        return {system.call(server, line, key, body).status for line, body in requests}
+
+    drone = system.key("drone:own-1")
+    checks.check("a drone changes its own record in every way", statuses(drone, changes("drone:own-1", {"id": "own-1"})) == {200})
+    for other in ("drone:own-10", "drone:drone-2", "drone:own-1/../drone:drone-2", "zones_config", "delivery:d", "auth:key:0"):
+        got = statuses(drone, changes(other, {"id": "own-1"}))
+        checks.check(f"it changes {other} in none", got == {403}, got)
+    checks.check("nor anything at a kvstore", statuses(drone, changes("drone:own-1", 1), "kvstore_a") == {403})
+    checks.check("its record cannot name another drone", statuses(drone, changes("drone:own-1", {"id": "drone-2"})[:2]) == {403})
+    mixed = {"ops": [{"op": "put", "key": f"drone:{name}", "value": {}} for name in ("own-1", "drone-2")]}
+    got = [system.call("kvfront", "POST /kv/batch", drone, mixed).status, system.call("kvfront", "GET /kv/drone:own-1", drone).status]
+    checks.check("a batch with one foreign key does nothing", got == [403, 404], got)
+    for order, flown_by in (("mine", "own-1"), ("other", "own-10")):
+        system.call("kvfront", f"PUT /kv/delivery:{order}", system.admin, {"value": {"drone_id": flown_by}})
+    reads = ["kv/zones_config", "kv/delivery:mine", "kv/delivery:other", "kv/drone:drone-2", "kv?prefix=drone:own-1", "watch?prefix=drone:own-1"]
+    got = [system.call("kvfront", f"GET /{path}", drone).status for path in reads]
+    got += [system.call("lb", f"GET /deliveries/{order}", drone).status for order in ("mine", "other")]
+    checks.check("it reads the zones and its own order, and no more", got == [200, 200, 404, 403, 403, 403, 200, 404], got)
+    statuses(system.admin, [(f"DELETE /kv/delivery:{order}", None) for order in ("mine", "other")])
+
+    app, wide = system.key("kv:app:"), system.key("kv:")
+    lists = lambda prefix: [(f"GET /{call}?prefix={prefix}", None) for call in ("kv", "watch")]  # noqa: E731
+    checks.check("kv:PREFIX uses all below its prefix", statuses(app, changes("app:1", 1) + lists("app:")) == {200})
+    checks.check("and nothing beside it", statuses(app, changes("apple", 1) + lists("app") + lists("")) == {403})
+    checks.check("no prefix reaches keys or the audit log", statuses(wide, changes("auth:key:0", 1) + changes("audit:0", 1) + lists("a")) == {403})
