@@ -35,9 +35,9 @@ pub struct Config {
     #[arg(long, env = "RABBIT_URL", default_value = bus::DEFAULT_URL, value_name = "URL", hide_env_values = true)]
     pub rabbit_url: String,
 
-    /// Who logs in there
+    /// Who logs in there, and which queues are used
     #[command(flatten)]
-    pub rabbit_login: bus::Login,
+    pub broker: bus::BrokerArgs,
 
     /// Queue on which gateways announce orders
     #[arg(long, env = "DELIVERY_REQ_QUEUE", default_value = keys::DELIVERY_REQ_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]

@@ -45,13 +45,13 @@ pub struct Config {
     #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
     pub kv_url: String,
 
-    /// RabbitMQ's address, amqp://host:port/vhost
+    /// RabbitMQ's address, amqp://host:port/vhost; several are separated by commas
     #[arg(long, env = "RABBIT_URL", default_value = bus::DEFAULT_URL, value_name = "URL", hide_env_values = true)]
     pub rabbit_url: String,
 
-    /// Who logs in there
+    /// Who logs in there, and which queues are used
     #[command(flatten)]
-    pub rabbit_login: bus::Login,
+    pub broker: bus::BrokerArgs,
 
     /// Queue on which the dispatcher learns where drones are
     #[arg(long, env = "DRONE_UPDATES_QUEUE", default_value = keys::DRONE_UPDATES_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]

@@ -71,8 +71,8 @@ const BODY_LIMIT_BYTES: usize = 1_024;
 /// # Errors
 /// When the settings cannot be used.
 pub fn run_with_rabbit(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
-    let (url, login) = (config.rabbit_url.clone(), config.rabbit_login.clone());
-    bus::serve_with_rabbit(&url, &login, config.door.security.clone(), |bus| {
+    let (url, broker) = (config.rabbit_url.clone(), config.broker.clone());
+    bus::serve_with_rabbit(&url, &broker, config.door.security.clone(), |bus| {
         run(config, listener, bus, shutdown)
     })
 }

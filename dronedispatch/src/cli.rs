@@ -29,6 +29,10 @@ pub enum Command {
     Up(UpArgs),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Simulate(Box<dispatch_bench::Args>),
+    /// Save all keys of a running KV to a file
+    Backup(Box<operator_tools::backup::Args>),
+    /// Write a backup into an empty KV
+    Restore(Box<operator_tools::backup::Args>),
     /// Measure how fast it is
     #[command(subcommand)]
     Bench(Bench),
@@ -82,6 +86,10 @@ pub struct UpArgs {
     #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
     pub data_dir: PathBuf,
 
+    /// Run only the key-value store, for example to restore a backup
+    #[arg(long)]
+    pub kv_only: bool,
+
     /// Synthetic orders
     #[arg(long, env = "ORDERS", default_value = "bursty", value_enum, value_name = "KIND")]
     pub orders: Orders,
@@ -94,13 +102,13 @@ pub struct UpArgs {
     #[arg(long, env = "GATEWAYS", default_value = "3", value_parser = gateways, value_name = "N")]
     pub gateways: usize,
 
-    /// A RabbitMQ to use instead of the in-process bus, amqp://host:port/vhost
+    /// A RabbitMQ to use instead of the in-process bus, amqp://host:port/vhost; several are separated by commas
     #[arg(long, env = "RABBIT_URL", value_name = "URL", hide_env_values = true)]
     pub rabbit_url: Option<String>,
 
-    /// Who logs in there
+    /// Who logs in there, and which queues are used
     #[command(flatten)]
-    pub rabbit_login: bus::Login,
+    pub broker: bus::BrokerArgs,
 
     /// Moves every port: gateways at N, lb at N+80, dispatcher at N+100, drones at N+200, distributor at N+300, workflow at N+400, kvfront at N+1000, kvstores after it;
     /// 0 takes free ports

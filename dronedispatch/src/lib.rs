@@ -1,11 +1,12 @@
 //! The command `dronedispatch`.
 //!
-//! - `dronedispatch`, or `dronedispatch up`, runs the whole system in one process: three kvstores, kvfront,
+//! - `dronedispatch`, or `dronedispatch up`, runs the whole system in one process: three kvstores, two kvfronts,
 //!   the gateways, lb, the dispatcher, the drones, the distributor, the workflow service and the order generator. They talk over HTTP on the
 //!   loopback interface like separate programs, and use the in-process bus or RabbitMQ.
 //! - `bench kv` measures the KV beside etcd and Redis (crate `kv-bench`).
 //! - `simulate` compares dispatch policies under a virtual clock (crate `dispatch-bench`).
-//! - `key`, `audit`, `certs`, `doctor`, `kv`, `receive`, `slo`, `slo-watch`, `top` and `workflow` are the operator's tools (crate `operator-tools`).
+//! - `backup`, `restore`, `key`, `audit`, `certs`, `doctor`, `kv`, `receive`, `slo`, `slo-watch`, `top` and `workflow`
+//!   are the operator's tools (crate `operator-tools`).
 //!
 //! Modules:
 //! - [`system`]: starts every service, and stops them in an order that loses nothing
@@ -41,6 +42,8 @@ pub fn main() -> ExitCode {
         Command::Up(args) => run_up(&args),
         Command::Simulate(args) => dispatch_bench::main(&args),
         Command::Bench(Bench::Kv(args)) => kv_bench::main(&args),
+        Command::Backup(args) => return operator_tools::backup::backup(&args),
+        Command::Restore(args) => return operator_tools::backup::restore(&args),
         Command::Key(args) => return operator_tools::keys::main(&args),
         Command::Audit(args) => return operator_tools::audit::main(&args),
         Command::Certs(args) => return operator_tools::certs::main(&args),

@@ -119,16 +119,16 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         url(listeners.rest.gateways.first().context("at least one gateway")?)?
     );
     let store_urls = listeners.kvstores.iter().map(url).collect::<Result<Vec<_>, _>>()?;
-    let access = security::access(args, &kv_url)?;
+    // Only the services of this process use the second kvfront, so it needs no fixed port.
+    let second_front = chaos::control::open().await.context("no port for the second kvfront")?;
+    let kv_urls = format!("{kv_url},{}", url(&second_front)?);
+    let access = security::access(args, &kv_urls)?;
     let bus_stop = Shutdown::new();
     let rabbit = match &args.rabbit_url {
-        Some(url) => {
-            let url = args.rabbit_login.complete(url);
-            Some(
-                Rabbit::connect_secured(&url, &args.door.security, &bus_stop.token())
-                    .context("RABBIT_URL (--rabbit-url)")?,
-            )
-        }
+        Some(url) => Some(
+            Rabbit::connect_secured(url, &args.broker, &args.door.security, &bus_stop.token())
+                .context("RABBIT_URL (--rabbit-url)")?,
+        ),
         None => None,
     };
     let bus: Arc<dyn Bus> = match &rabbit {
@@ -145,14 +145,24 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         Some(board) => board.switched(bus, &bus_stop),
         None => bus,
     };
-    let mut layers = start_kv(args, listeners.kvstores, listeners.kvfront, board.as_mut())?;
+    let mut layers = start_kv(
+        args,
+        listeners.kvstores,
+        [listeners.kvfront, second_front],
+        &kv_urls,
+        board.as_mut(),
+    )?;
 
     let kv_ready = format!("{kv_url}/ready");
     let mut state = until_end(&mut layers, &shutdown, answers(&client, &kv_ready)).await?;
+    if state.is_running() && args.kv_only {
+        status::say(&format!("The KV is up at {kv_url}\nCtrl-C stops it."));
+        state = until_end(&mut layers, &shutdown, std::future::pending()).await?;
+    }
     if state.is_running() {
         // The new layers come first, because layers are stopped from first to last.
         let services = Services {
-            kv_url: &kv_url,
+            kv_url: &kv_urls,
             lb_url: &lb_url,
             bus: &bus,
             bus_stop: &bus_stop,
@@ -215,16 +225,19 @@ impl Switchboard {
         SwitchedBus::new(bus, passage)
     }
 
-    /// Opens a gate, controlled by `switch`, in front of the KV at `kv_url`. Returns the gate's URL.
-    async fn gated(&self, switch: &Switch, kv_url: &str, stop: &Shutdown) -> anyhow::Result<String> {
-        let kv = kv_url
-            .trim_start_matches("http://")
-            .parse()
-            .context("kvfront's address")?;
-        let listener = chaos::control::open().await.context("no port for CHAOS (--chaos)")?;
-        let gated = url(&listener)?;
-        tokio::spawn(chaos::gate::keep(listener, kv, switch.outward(), stop.child()));
-        Ok(gated)
+    /// Opens a gate, controlled by `switch`, in front of each kvfront. Returns the gates' URLs.
+    async fn gated(&self, switch: &Switch, kv_urls: &str, stop: &Shutdown) -> anyhow::Result<String> {
+        let mut gated = Vec::new();
+        for kv_url in kv_urls.split(',') {
+            let kv = kv_url
+                .trim_start_matches("http://")
+                .parse()
+                .context("kvfront's address")?;
+            let listener = chaos::control::open().await.context("no port for CHAOS (--chaos)")?;
+            gated.push(url(&listener)?);
+            tokio::spawn(chaos::gate::keep(listener, kv, switch.outward(), stop.child()));
+        }
+        Ok(gated.join(","))
     }
 
     /// Adds a switch that can pause one drone.
@@ -267,11 +280,12 @@ fn door(args: &UpArgs, switch: Option<&Arc<Switch>>) -> DoorArgs {
     }
 }
 
-/// Starts the kvstores and kvfront.
+/// Starts the kvstores and the kvfronts.
 fn start_kv(
     args: &UpArgs,
     stores: Vec<TcpListener>,
-    front: TcpListener,
+    fronts: [TcpListener; 2],
+    kv_urls: &str,
     mut board: Option<&mut Switchboard>,
 ) -> anyhow::Result<Vec<Layer>> {
     // The names keep each key on its nodes, even if the ports change between starts.
@@ -285,15 +299,26 @@ fn start_kv(
         let names = (name.to_owned(), "kvstore");
         let switch = switch(&mut board, names, &listener, chaos::STORE_ACTIONS, Some(db_file))?;
         config.door = door(args, switch.as_ref());
-        config.kv_url = Some(url(&front)?);
+        config.kv_url = Some(kv_urls.to_owned());
         nodes.start_switched(name, listener, switch, move |listener, stop| {
             kvstore::run(config.clone(), listener, stop)
         });
     }
     let mut coordinator = Layer::new();
-    let mut config: kvfront::Config = settings("kvfront", [("--backends", backends.into())])?;
-    config.door = door(args, None);
-    coordinator.start("kvfront", |stop| kvfront::run(config, front, stop));
+    for (name, listener) in ["kvfront", "kvfront_2"].into_iter().zip(fronts) {
+        let mut config: kvfront::Config = settings("kvfront", [("--backends", backends.clone().into())])?;
+        let switch = switch(
+            &mut board,
+            (name.to_owned(), "kvfront"),
+            &listener,
+            chaos::SERVICE_ACTIONS,
+            None,
+        )?;
+        config.door = door(args, switch.as_ref());
+        coordinator.start_switched(name, listener, switch, move |listener, stop| {
+            kvfront::run(config.clone(), listener, stop)
+        });
+    }
     Ok(vec![coordinator, nodes])
 }
 
@@ -461,7 +486,7 @@ impl Services<'_> {
             let mut config: gateway::Config = settings("gateway", [(flag, kv_url)])?;
             config.door = door(args, switch_of.as_ref());
             config.lb_status_url.get_or_insert_with(|| self.lb_url.to_owned());
-            config.rabbit_login = args.rabbit_login.clone();
+            config.broker = args.broker.clone();
             config.chaos_url = board.as_ref().map(|board| board.control.url()).transpose()?;
             gateways.start_switched("gateway", listener, switch_of, move |listener, stop| {
                 gateway::run(config.clone(), listener, Arc::clone(&bus), stop)

@@ -67,20 +67,24 @@ pub(crate) async fn cancel(app: &App, id: &str) -> Result<Delivery, ApiError> {
 /// The inner error is final; after the outer one a retry may succeed. A lost race is an outer error.
 async fn cancel_record(app: &App, id: &str) -> Result<Result<Delivery, ApiError>, KvError> {
     let key = keys::delivery(id);
-    let Some(found) = app.kv.get::<Delivery>(&key).await? else {
-        return Ok(Err(no_delivery()));
+    let found = app.kv.get::<Delivery>(&key).await?;
+    let version = found.as_ref().map(|found| found.version.clone());
+    let record = match app.listing.or_archived(found, id).await {
+        Ok(Some(record)) => record,
+        Ok(None) => return Ok(Err(no_delivery())),
+        Err(error) => return Ok(Err(error)),
     };
-    if found.value.status == DeliveryStatus::Cancelled {
-        return Ok(Ok(found.value));
+    if record.status == DeliveryStatus::Cancelled {
+        return Ok(Ok(record));
     }
-    let cancelled = match found.value.cancel(app.now()) {
+    let cancelled = match record.cancel(app.now()) {
         Ok(cancelled) => cancelled,
         Err(error) => {
-            let status = found.value.status.name();
+            let status = record.status.name();
             return Ok(Err(ApiError::conflict(error.to_string()).with("status", status)));
         }
     };
-    match app.kv.cas_version(&key, Some(&found.version), &cancelled, None).await? {
+    match app.kv.cas_version(&key, version.as_ref(), &cancelled, None).await? {
         Swap::Done(_) => Ok(Ok(cancelled)),
         _ => Err(KvError::Unavailable {
             detail: format!("delivery {id} keeps changing while it is being cancelled"),

@@ -14,3 +14,14 @@ pub(crate) fn system_clock() -> Clock {
         now.map_or(0.0, |since| since.as_secs_f64()) + offset_ms() as f64 / 1_000.0
     })
 }
+
+/// The smallest UUIDv7 of that time (Unix seconds).
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "clamped to the 48 bits of a UUIDv7's clock"
+)]
+pub(crate) fn id_at(unix_sec: f64) -> String {
+    let ms = (unix_sec * 1_000.0).clamp(0.0, 281_474_976_710_655.0) as u64;
+    format!("{:08x}-{:04x}-7000-8000-000000000000", ms >> 16, ms & 0xffff)
+}

@@ -13,6 +13,8 @@ use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, positive};
 use service::traces::TraceArgs;
 
+use crate::clock::system_clock;
+use crate::history::{Archive, HistoryArgs};
 use crate::tiles::Tiles;
 
 /// Port of the gateway unless `LISTEN` says otherwise.
@@ -36,13 +38,13 @@ pub struct Config {
     #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
     pub kv_url: String,
 
-    /// RabbitMQ's address, amqp://host:port/vhost
+    /// RabbitMQ's address, amqp://host:port/vhost; several are separated by commas
     #[arg(long, env = "RABBIT_URL", default_value = bus::DEFAULT_URL, value_name = "URL", hide_env_values = true)]
     pub rabbit_url: String,
 
-    /// Who logs in there
+    /// Who logs in there, and which queues are used
     #[command(flatten)]
-    pub rabbit_login: bus::Login,
+    pub broker: bus::BrokerArgs,
 
     /// Rows of the zone grid, 1 to 32; counts only until the grid is stored in the KV
     #[arg(long, env = "GRID_ROWS", default_value_t = DEFAULT_GRID_ROWS, value_parser = grid_side, value_name = "N")]
@@ -107,6 +109,10 @@ pub struct Config {
     /// Who made the tiles, as their terms want it told on the map; at most 200 bytes
     #[arg(long, env = "TILE_ATTRIBUTION", value_name = "TEXT")]
     pub tile_attribution: Option<String>,
+
+    /// Where ended orders go.
+    #[command(flatten)]
+    pub history: HistoryArgs,
 
     /// Where traces go.
     #[command(flatten)]
@@ -207,6 +213,7 @@ impl Program for Config {
             check_optional_url(setting, url.as_deref().unwrap_or_default())?;
         }
         self.tiles()?;
+        Archive::new(&self.history, system_clock())?;
         self.zones()?;
         let attribution = self.tile_attribution.as_deref().unwrap_or_default();
         if attribution.len() > ATTRIBUTION_MAX {

@@ -105,14 +105,6 @@ impl OpenEntries {
     }
 }
 
-fn check_results(results: Vec<OpResult>) -> Result<(), KvError> {
-    let failed = results.into_iter().find_map(|result| match result {
-        OpResult::Failed(error) => Some(error),
-        _ => None,
-    });
-    failed.map_or(Ok(()), Err)
-}
-
 /// Removes expired entries, page by page, until `shutdown`.
 pub(crate) async fn sweep(kv: Kv, clock: Clock, beat: Heartbeat, shutdown: Shutdown) {
     beat.ok();
@@ -154,7 +146,7 @@ async fn sweep_page(kv: &Kv, after: Option<&str>, now_sec: f64) -> Result<(Optio
         .map(|item| op::delete_version(item.key, &item.version))
         .collect();
     let removed = over.len();
-    check_results(kv.batch(over, false).await?)?;
+    kv.batch(over, false).await?.into_iter().try_for_each(OpResult::check)?;
     Ok((page.next, removed))
 }
 

@@ -13,6 +13,7 @@
 //! - `submit`: how an order gets into the KV; `cancel`; `listing`: reads; `visibility`: who sees which order
 //! - `index`, `hints`, `status`, `idempotency`: background loops
 //! - `feed`: `GET /events`; `playback`: `GET /playback`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
+//! - `history`: archives and removes ended orders
 //! - `page`: the dashboard's files; `openapi`: the description of the API
 
 mod app;
@@ -25,6 +26,7 @@ mod error;
 mod feed;
 mod hash;
 mod hints;
+mod history;
 mod idempotency;
 mod index;
 mod listing;
@@ -46,4 +48,5 @@ mod visibility;
 mod zones;
 
 pub use config::Config;
+pub use history::HistoryArgs;
 pub use run::{run, run_switches, run_with_rabbit};

@@ -12,7 +12,8 @@ use domain::drone::number_of;
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, OPEN_PREFIX};
 use domain::zones::ZonesConfig;
 use kv_api::RawValue;
-use kv_client::{Kv, KvError, OpResult, op};
+use kv_client::{Kv, KvError, OpResult, Versioned, op};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use service::auth::{DEFAULT_TENANT, TENANT_FIELD};
@@ -20,6 +21,7 @@ use service::http::ApiError;
 
 use crate::coalesce::Coalesced;
 use crate::error::api_error;
+use crate::history::Archive;
 use crate::retry::Budget;
 use crate::zones::{Zones, with_zone};
 
@@ -56,6 +58,7 @@ pub(crate) struct ListQuery {
 pub(crate) struct Listing {
     kv: Kv,
     zones: Arc<Zones>,
+    archive: Option<Arc<Archive>>,
     drones: Coalesced<Arc<DroneList>>,
     /// By limit.
     newest: Mutex<HashMap<usize, Arc<Coalesced<Bytes>>>>,
@@ -80,10 +83,11 @@ struct ListBody<'a, T> {
 }
 
 impl Listing {
-    pub(crate) fn new(kv: Kv, zones: Arc<Zones>) -> Self {
+    pub(crate) fn new(kv: Kv, zones: Arc<Zones>, archive: Option<Arc<Archive>>) -> Self {
         Self {
             kv,
             zones,
+            archive,
             drones: Coalesced::new(READ_INTERVAL),
             newest: Mutex::default(),
         }
@@ -150,7 +154,19 @@ impl Listing {
     pub(crate) async fn delivery(&self, id: &str) -> Result<Box<RawValue>, ApiError> {
         let key = keys::delivery(id);
         let found = read(|| self.kv.get::<Box<RawValue>>(&key)).await?;
-        found.map(|found| found.value).ok_or_else(no_delivery)
+        self.or_archived(found, id).await?.ok_or_else(no_delivery)
+    }
+
+    /// The record that the KV has, or else the archive's.
+    pub(crate) async fn or_archived<T: DeserializeOwned>(
+        &self,
+        found: Option<Versioned<T>>,
+        id: &str,
+    ) -> Result<Option<T>, ApiError> {
+        match (found, &self.archive) {
+            (None, Some(archive)) => archive.find(id).await,
+            (found, _) => Ok(found.map(|found| found.value)),
+        }
     }
 
     /// `GET /drones`.

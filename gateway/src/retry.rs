@@ -86,7 +86,7 @@ impl<'a> Budget<'a> {
                 },
             };
             outcome_unknown |= error.is_outcome_unknown();
-            let may_pass = error.is_retryable() || error.is_outcome_unknown();
+            let may_pass = error.is_outage();
             let next = pause.mul_f64(rand::rng().random_range(0.5..=1.5));
             let is_time_up = Instant::now() + next + (ANSWER_WITHIN - RETRY_FOR) >= until;
             let later = match (may_pass, is_time_up) {

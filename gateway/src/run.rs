@@ -19,6 +19,7 @@ use crate::cluster::{self, ClusterView};
 use crate::config::Config;
 use crate::feed::{self, Feed, FrameTimes};
 use crate::hints::{self, HintSender};
+use crate::history::{Archive, Copier, Sweeper};
 use crate::idempotency::{self, OpenEntries};
 use crate::index::{self, IndexQueue};
 use crate::listing::Listing;
@@ -48,8 +49,8 @@ const NEVER: Duration = Duration::MAX;
 /// # Errors
 /// When a setting cannot be used. An unreachable KV or broker is not an error.
 pub fn run_with_rabbit(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
-    let (url, login) = (config.rabbit_url.clone(), config.rabbit_login.clone());
-    bus::serve_with_rabbit(&url, &login, config.door.security.clone(), |bus| {
+    let (url, broker) = (config.rabbit_url.clone(), config.broker.clone());
+    bus::serve_with_rabbit(&url, &broker, config.door.security.clone(), |bus| {
         run(config, listener, bus, shutdown)
     })
 }
@@ -105,8 +106,9 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let cluster_clock = Arc::clone(&clock);
     let (hint_sender, hint_queue) = HintSender::new(&metrics);
     let zones = Arc::new(Zones::new(kv.clone(), config.zones()?));
+    let archive = Archive::new(&config.history, Arc::clone(&clock))?.map(Arc::new);
     let app = Arc::new(App {
-        listing: Listing::new(kv.clone(), Arc::clone(&zones)),
+        listing: Listing::new(kv.clone(), Arc::clone(&zones), archive.clone()),
         zones,
         stats: Arc::new(Stats::new(kv.clone(), Arc::clone(&clock))),
         recent: RecentEvents::new(&metrics),
@@ -151,6 +153,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
             }
         }
     });
+    let copier = start_history(&config, &app, archive, &metrics, &tasks);
     let requests = Topic::work(config.delivery_req_queue);
     let statuses = Topic::broadcast(config.delivery_status_queue);
     let queue = app.index.clone();
@@ -189,6 +192,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
             app.kv.clone(),
             Arc::clone(&app.stats),
             Arc::clone(&app.feed),
+            copier,
             beat,
             shutdown,
         )
@@ -234,4 +238,33 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     drained.stop();
     tasks.stop().await;
     Ok(())
+}
+
+/// Starts the loops for ended orders that the settings ask for. The copier still needs the changes of orders.
+fn start_history(
+    config: &Config,
+    app: &App,
+    archive: Option<Arc<Archive>>,
+    metrics: &Metrics,
+    tasks: &Tasks,
+) -> Option<Arc<Copier>> {
+    if let Some(keep_hours) = config.history.keep_delivered_hours {
+        let sweeper = Sweeper {
+            kv: app.kv.clone(),
+            archive: archive.clone(),
+            keep_hours,
+            clock: Arc::clone(&app.clock),
+            removed: metrics.register(
+                "orders_removed",
+                "Ended orders that this gateway removed from the KV",
+                Default::default(),
+            ),
+        };
+        tasks.spawn("removal", NEVER, |beat, shutdown| sweeper.run(beat, shutdown));
+    }
+    let copier = Arc::new(Copier::new(app.kv.clone(), archive?, Arc::clone(&app.clock)));
+    tasks.spawn("archive", NEVER, |beat, shutdown| {
+        Arc::clone(&copier).run(beat, shutdown)
+    });
+    Some(copier)
 }

@@ -307,7 +307,7 @@ async fn find(app: &App, budget: Budget<'_>, id: &str) -> Result<Option<Delivery
         .run(|| app.kv.get::<Delivery>(&key))
         .await
         .map_err(|failure| api_error(&failure.error))?;
-    Ok(found.map(|found| found.value))
+    app.listing.or_archived(found, id).await
 }
 
 /// Writes `open:` and the record, and announces the order when the record is new. With `maybe_mine` an

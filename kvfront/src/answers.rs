@@ -248,7 +248,7 @@ fn not_swapped(op: &str, answer: Answer) -> Result<CasAnswer, OpError> {
     }
 }
 
-fn raw(text: &str) -> Result<Box<RawValue>, OpError> {
+pub(crate) fn raw(text: &str) -> Result<Box<RawValue>, OpError> {
     RawValue::from_string(text.to_owned()).map_err(|e| OpError::Internal(format!("a stored value is not JSON: {e}")))
 }
 

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::change::Command;
+use register::message::Held;
 use register::proposer::turns::{Change, goes_together};
-use register::proposer::{Consistency, Limits, Members, Operation, Outcome, Retry};
-use register::{Key, RequestId};
+use register::proposer::{Consistency, Event, Limits, Members, Operation, Outcome, Retry};
+use register::{Key, Reply, Request, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
@@ -19,7 +20,7 @@ use crate::clocks::Clocks;
 use crate::driver::{Driver, Running};
 use crate::metrics::{FrontMetrics, OpKind};
 use crate::ring::{Preference, Ring};
-use crate::transport::Transport;
+use crate::transport::{Mailbox, Transport};
 use crate::turns::{Turn, Turns, WaitResult};
 
 /// Everything an operation needs. One per kvfront.
@@ -373,6 +374,33 @@ impl Front {
             silent: Vec::new(),
             reason,
         }
+    }
+
+    /// What the nodes of a key's list hold, by node. Only those for which `is_asked` holds count, and only if they answer in time.
+    pub(crate) async fn copies(&self, key: &Key, is_asked: impl Fn(usize) -> bool) -> Vec<(usize, Held)> {
+        let nodes = &self.ring.preference(key).nodes;
+        let (mailbox, mut left, mut copies) = (Mailbox::new(), 0_usize, Vec::new());
+        for (rank, &node) in nodes.iter().enumerate().filter(|(_, node)| is_asked(**node)) {
+            self.transport.send(node, key.clone(), Request::Read, &mailbox, 1, rank);
+            left += 1;
+        }
+        let collect = async {
+            while left > 0 {
+                for event in mailbox.take().await {
+                    left = left.saturating_sub(1);
+                    if let Event::Reply {
+                        rank,
+                        reply: Reply::Holds(held),
+                        ..
+                    } = event
+                    {
+                        copies.push((nodes[rank], held));
+                    }
+                }
+            }
+        };
+        let _ = timeout(Duration::from_millis(self.limits.phase_ms), collect).await;
+        copies
     }
 
     /// Commits again, by an identity change, whatever a key holds.

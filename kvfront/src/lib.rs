@@ -5,8 +5,8 @@
 //!
 //! A call goes down this list, and its answer up:
 //!
-//! - `api`: HTTP routes, which `openapi` describes. [`ops`]: calls checked and made commands of the register; `scan` and `watch`: what
-//!   their names say. [`answers`]: what the register answered, as an answer or error of the API.
+//! - `api`: HTTP routes, which `openapi` describes. [`ops`]: calls checked and made commands of the register; `scan`, `export` and `watch`:
+//!   what their names say. [`answers`]: what the register answered, as an answer or error of the API.
 //! - [`front`]: admission, and `turns` at a key; `driver`: runs an operation to its end.
 //! - [`ring`]: key → preference list. [`clocks`]: the hybrid clock.
 //! - [`transport`]: messages to the nodes, batched, each answered exactly once, never sent twice; node health.
@@ -18,6 +18,7 @@ mod api;
 pub mod clocks;
 pub mod config;
 mod driver;
+mod export;
 pub mod front;
 pub mod metrics;
 mod openapi;

@@ -351,11 +351,11 @@ impl Backends {
         u64::try_from(at.saturating_duration_since(self.born).as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Whether another gateway is healthy while this one is silent. If so, the fault is in this gateway, not in the
-    /// system behind all of them.
+    /// Whether another gateway is healthy while this one is silent or fails its health checks. If so, the fault is in
+    /// this gateway, not in the system behind all of them.
     pub(crate) fn another_is_healthy(&self, silent: &Backend, now: Instant) -> bool {
         let is_well = |other: &Arc<Backend>| other.addr != silent.addr && other.health.state(now) == State::Healthy;
-        silent.health.is_silent(now) && self.list().iter().any(is_well)
+        (silent.health.is_silent(now) || silent.health.is_put_out()) && self.list().iter().any(is_well)
     }
 
     /// Replaces the list of addresses. Gateways that stay keep their connections and their history.

@@ -21,7 +21,8 @@ impl Broker {
     /// # Errors
     /// The URL cannot be used.
     pub(crate) fn new(url: &str, security: &SecurityArgs, shutdown: &Shutdown) -> anyhow::Result<Self> {
-        let rabbit = Rabbit::connect_secured(url, security, &shutdown.token()).context("AMQP_URL (--amqp-url)")?;
+        let rabbit = Rabbit::connect_secured(url, &bus::BrokerArgs::default(), security, &shutdown.token())
+            .context("AMQP_URL (--amqp-url)")?;
         Ok(Self(rabbit))
     }
 

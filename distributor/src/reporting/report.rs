@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use domain::drone::DroneStatus;
-use domain::keys::{DELIVERY_PREFIX, DRONE_PREFIX};
+use domain::keys::{DELIVERY_PREFIX, DRONE_PREFIX, REMOVED_DELIVERIES};
 use jobs::Database;
 use kv_api::RawValue;
 use kv_client::Kv;
@@ -173,6 +173,9 @@ impl Source {
 
     /// Counts a tenant's orders that were placed between two times.
     async fn count(&self, tally: &mut Tally<'_>, owner: &str, placed: Range<i64>) -> anyhow::Result<()> {
+        if let Some(removed) = self.kv.get(REMOVED_DELIVERIES).await? {
+            tally.note_removed(&removed.value);
+        }
         let end = key_of_time(placed.end);
         let mut after = Some(key_of_time(placed.start));
         while let Some(from) = after.take() {

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use domain::delivery::{DeliveryStatus, HistoryEntry};
+use domain::removed::Removed;
 use requests::checks::show_time;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -61,6 +62,8 @@ pub(super) struct Tally<'a> {
     /// Steps with their times, if they are collected.
     events: Option<Vec<(i64, Value)>>,
     event_count: usize,
+    /// Orders of the period were removed from the KV.
+    lacks_removed: bool,
 }
 
 impl<'a> Tally<'a> {
@@ -86,7 +89,12 @@ impl<'a> Tally<'a> {
             named: Vec::new(),
             events: collects_events.then(Vec::new),
             event_count: 0,
+            lacks_removed: false,
         }
+    }
+
+    pub(super) fn note_removed(&mut self, removed: &Removed) {
+        self.lacks_removed = removed.last_end * 1e3 >= self.period.start as f64;
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -199,12 +207,12 @@ impl<'a> Tally<'a> {
             "minutes_to_a_drone": shares(&self.minutes_to_a_drone),
             "minutes_to_the_customer": shares(&self.minutes_to_the_customer),
             "objectives": self.verdicts().iter().map(objective).collect::<Vec<_>>(),
-            "complete": self.has_room(),
+            "complete": self.has_room() && !self.lacks_removed,
         })
     }
 
     pub(super) fn risks(&self) -> Value {
-        json!({ "at_risk": self.at_risk, "orders": self.named, "complete": self.has_room() })
+        json!({ "at_risk": self.at_risk, "orders": self.named, "complete": self.has_room() && !self.lacks_removed })
     }
 
     /// The objectives that are missed.

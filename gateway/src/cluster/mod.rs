@@ -104,7 +104,7 @@ impl ClusterView {
             kv_urls: kv_urls.collect(),
             kv_preferred: AtomicUsize::new(0),
             lb_url: optional(&config.lb_status_url),
-            rabbit_url: optional(&config.rabbit_management_url).map(|url| config.rabbit_login.complete(&url)),
+            rabbit_url: optional(&config.rabbit_management_url).map(|url| config.broker.complete(&url)),
             chaos_url: optional(&config.chaos_url),
             status: Coalesced::new(STATUS_INTERVAL),
             ring: Coalesced::new(RING_INTERVAL),

@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::Feed;
 use super::mirror::{ClusterState, DRONES_MAX, OTHERS_MAX, Record};
 use crate::clock::Clock;
+use crate::history::Copier;
 use crate::quorum::has_quorum;
 use crate::stats::Stats;
 use crate::zones::{Zones, with_zone};
@@ -92,9 +93,19 @@ pub(crate) async fn follow_drones(kv: Kv, zones: Arc<Zones>, feed: Arc<Feed>, be
 }
 
 /// Follows the deliveries until `shutdown`.
-pub(crate) async fn follow_deliveries(kv: Kv, stats: Arc<Stats>, feed: Arc<Feed>, beat: Heartbeat, shutdown: Shutdown) {
+pub(crate) async fn follow_deliveries(
+    kv: Kv,
+    stats: Arc<Stats>,
+    feed: Arc<Feed>,
+    copier: Option<Arc<Copier>>,
+    beat: Heartbeat,
+    shutdown: Shutdown,
+) {
     let load = || async {
         stats.feed_restarted();
+        if let Some(copier) = &copier {
+            copier.note_gap();
+        }
         load_deliveries(&kv, &feed).await
     };
     follow(
@@ -104,6 +115,9 @@ pub(crate) async fn follow_deliveries(kv: Kv, stats: Arc<Stats>, feed: Arc<Feed>
         |is_followed| stats.set_followed(is_followed),
         |change| {
             stats.add_change(&change);
+            if let Some(copier) = &copier {
+                copier.add_change(&change);
+            }
             feed.change_delivery(change);
         },
         &beat,

@@ -105,6 +105,17 @@ impl Parts {
         true
     }
 
+    /// Replaces all parts that end at or before `through`. Returns false when nothing has changed.
+    pub(super) fn replace_through(&mut self, through: &str, ended: &[(String, DeliveryStatus)]) -> bool {
+        let end = self.0.partition_point(|part| part.through.as_str() <= through);
+        let Some(last) = self.0[..end].last() else { return false };
+        let counted = Part::count(ended, &last.through);
+        let has_changed = counted != self.0[..end];
+        self.0.splice(..end, counted);
+        self.shrink();
+        has_changed
+    }
+
     fn shrink(&mut self) {
         while self.0.len() > PARTS_MAX {
             let size = |place: &usize| self.0[*place].total() + self.0[place + 1].total();

@@ -8,20 +8,24 @@
 //! - When a record in the range of a part is added late, changed or deleted, that part is counted again.
 //! - The parts are saved in the KV ([`CHECKPOINT`]) for the next start. To find changes made while no gateway
 //!   was running, all parts are counted again after each start of the feed, slowly, one after the other.
+//! - Removing an order ([`crate::history`]) changes no count. While a sweep is under way, its range of ids is therefore left as it is.
+//!   Afterwards the range is counted again, together with the new counts of the removed orders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use domain::delivery::DeliveryStatus;
-use domain::keys::{self, DELIVERY_PREFIX, OPEN_PREFIX};
+use domain::keys::{self, DELIVERY_PREFIX, OPEN_PREFIX, REMOVED_DELIVERIES};
+use domain::removed::Removed;
 use kv_api::MAX_BATCH_OPS;
-use kv_client::{KeyRange, Kv, KvError, Swap, Version, key_of};
+use kv_client::{KeyRange, Kv, KvError, Page, Swap, Version, Versioned, key_of};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::parts::{PART_MAX, Parts};
 use super::{Changes, Counts, StatusField};
+use crate::clock::id_at;
 use crate::listing::get_all;
 
 /// Key of the saved parts. (`stats:deliveries` has an older format with a single part, and is left alone.)
@@ -43,6 +47,8 @@ const CHECK_EVERY_SEC: f64 = 2.0;
 /// Most deliveries in memory, about 20 MB. With more, the counts are incomplete until enough of them have
 /// moved into parts.
 const RECENT_MAX: usize = 200_000;
+/// A sweep that has been silent this long has died.
+const SWEEP_SILENCE_SEC: f64 = 30.0;
 
 #[derive(Debug, Default)]
 pub(super) struct Tally {
@@ -62,6 +68,13 @@ pub(super) struct Tally {
     /// When one of them was last counted again, Unix seconds, and the pause before the next one.
     checked_at: f64,
     rest_sec: f64,
+    /// The removed orders that are counted, and the version of that value.
+    removed: Removed,
+    removed_version: Option<Version>,
+    /// While a sweep is under way: the last id of its range.
+    swept_through: Option<String>,
+    /// The counts were right before that sweep.
+    was_between_sweeps: bool,
 }
 
 impl Tally {
@@ -76,8 +89,14 @@ impl Tally {
             self.load(kv).await?;
         }
         // The changes are taken before anything is read, so the reads are never older than the changes.
-        self.apply(take_changes());
+        let changes = take_changes();
+        let followed = self.follow_removals(kv, now_sec).await;
+        self.apply(changes);
+        followed?;
         self.read_new(kv, now_sec).await?;
+        if self.swept_through.is_some() {
+            return Ok(());
+        }
         self.recount_wrong(kv).await?;
         self.recount_next(kv, now_sec).await?;
         self.settle(now_sec);
@@ -90,10 +109,10 @@ impl Tally {
     pub(super) fn counts(&self) -> Counts {
         let ended = self.parts.sum();
         let mut counts = Counts {
-            delivered: ended.delivered,
-            failed: ended.failed,
-            cancelled: ended.cancelled,
-            complete: self.unread_after.is_none() && self.wrong.is_empty(),
+            delivered: ended.delivered + self.removed.delivered,
+            failed: ended.failed + self.removed.failed,
+            cancelled: ended.cancelled + self.removed.cancelled,
+            complete: self.unread_after.is_none() && self.wrong.is_empty() && self.was_between_sweeps,
             ..Counts::default()
         };
         for status in self.recent.values() {
@@ -148,6 +167,57 @@ impl Tally {
         Ok(())
     }
 
+    /// Takes over what sweeps have removed, unless one is under way.
+    async fn follow_removals(&mut self, kv: &Kv, now_sec: f64) -> Result<(), KvError> {
+        let found = kv.get::<Removed>(REMOVED_DELIVERIES).await?;
+        if let Some(Versioned {
+            value: removed,
+            version,
+            ..
+        }) = found
+            && Some(&version) != self.removed_version.as_ref()
+        {
+            let through = removed.through.clone();
+            self.swept_through = Some(through.clone());
+            if removed.is_sweeping(now_sec, SWEEP_SILENCE_SEC) {
+                return Ok(());
+            }
+            // A part is counted as a whole.
+            let through = self
+                .parts
+                .find(&through)
+                .map_or(through.clone(), |(_, _, end, _)| end.to_owned());
+            let range = KeyRange {
+                after: None,
+                through: Some(keys::delivery(&through)),
+            };
+            let left = kv.scan_range(DELIVERY_PREFIX, &range, PAGE, usize::MAX).await?;
+            if kv
+                .get::<IgnoredAny>(REMOVED_DELIVERIES)
+                .await?
+                .is_none_or(|again| again.version != version)
+            {
+                return Ok(());
+            }
+            (self.removed, self.removed_version) = (removed, Some(version));
+            let is_in_parts =
+                |(id, status): &(String, DeliveryStatus)| !status.is_open() && id.as_str() <= self.parts.through();
+            let (ended, recent): (Vec<_>, Vec<_>) = self.statuses(left).into_iter().partition(is_in_parts);
+            self.is_unsaved |= self.parts.replace_through(&through, &ended);
+            self.replace_range("", Some(&through), recent);
+        }
+        (self.swept_through, self.was_between_sweeps) = (None, true);
+        Ok(())
+    }
+
+    /// The ids and statuses of a page, without the orders that are counted as removed already.
+    fn statuses(&self, page: Page<StatusField>) -> Vec<(String, DeliveryStatus)> {
+        let all = page
+            .into_good()
+            .filter_map(|item| Some((keys::delivery_id(&item.key)?.to_owned(), item.value.status)));
+        all.filter(|(id, _)| !self.removed.deleting.contains_key(id)).collect()
+    }
+
     fn apply(&mut self, changes: Changes) {
         if changes.has_gap {
             self.unsure_after = Some(String::new());
@@ -159,7 +229,8 @@ impl Tally {
             self.unread_after = Some(self.parts.through().to_owned());
         }
         for (id, status) in changes.changed {
-            if self.recent.get(&id) == status.as_ref() && status.is_some() {
+            let is_swept = self.swept_through.as_ref().is_some_and(|through| id <= *through);
+            if status.map_or(is_swept, |status| self.recent.get(&id) == Some(&status)) {
                 continue;
             }
             if id.as_str() <= self.parts.through() {
@@ -187,7 +258,9 @@ impl Tally {
         if let Some(unread) = &self.unread_after {
             after = after.min(unread.clone());
         }
-        after = after.max(self.parts.through().to_owned());
+        after = after
+            .max(self.parts.through().to_owned())
+            .max(self.swept_through.clone().unwrap_or_default());
         for _ in 0..PAGES_MAX {
             if self.recent.len() >= RECENT_MAX {
                 break;
@@ -197,8 +270,7 @@ impl Tally {
                 .scan::<StatusField>(DELIVERY_PREFIX, Some(&from), PAGE, false)
                 .await?;
             let end = page.next.as_deref().and_then(keys::delivery_id).map(str::to_owned);
-            let found = page.into_good().filter_map(|item| status_of(&item.key, item.value));
-            self.replace_range(&after, end.as_deref(), found.collect());
+            self.replace_range(&after, end.as_deref(), self.statuses(page));
             let Some(end) = end else {
                 self.unread_after = None;
                 return Ok(());
@@ -266,8 +338,10 @@ impl Tally {
         let page = kv
             .scan_range::<StatusField>(DELIVERY_PREFIX, &range, expected, usize::MAX)
             .await?;
-        let found = page.into_good().filter_map(|item| status_of(&item.key, item.value));
-        let (open, ended): (Vec<_>, Vec<_>) = found.partition(|(_, status)| status.is_open());
+        let (open, ended): (Vec<_>, Vec<_>) = self
+            .statuses(page)
+            .into_iter()
+            .partition(|(_, status)| status.is_open());
         self.replace_range(&before, Some(&through), open);
         self.is_unsaved |= self.parts.replace(place, &ended);
         Ok(Some(through))
@@ -322,19 +396,4 @@ impl Tally {
         }
         Ok(())
     }
-}
-
-fn status_of(key: &str, field: StatusField) -> Option<(String, DeliveryStatus)> {
-    Some((keys::delivery_id(key)?.to_owned(), field.status))
-}
-
-/// The smallest UUIDv7 of that time (Unix seconds).
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "clamped to the 48 bits of a UUIDv7's clock"
-)]
-pub(super) fn id_at(unix_sec: f64) -> String {
-    let ms = (unix_sec * 1_000.0).clamp(0.0, 281_474_976_710_655.0) as u64;
-    format!("{:08x}-{:04x}-7000-8000-000000000000", ms >> 16, ms & 0xffff)
 }

@@ -8,8 +8,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::json;
 
-use super::tally::id_at;
 use super::*;
+use crate::clock::id_at;
 
 /// Far enough from 1970 for ids to look like real ones.
 const START_SEC: f64 = 1_800_000_000.0;

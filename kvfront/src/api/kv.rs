@@ -5,7 +5,7 @@ use axum::http::HeaderValue;
 use axum::http::header::{CONTENT_TYPE, ETAG};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
-use kv_api::{CasAnswer, CasBody, ConsistencyQuery, PutBody, ScanQuery, Version, write_open_item};
+use kv_api::{CasAnswer, CasBody, ConsistencyQuery, ExportPage, PutBody, ScanQuery, Version, write_open_item};
 use register::proposer::Consistency;
 use serde::Deserialize;
 use service::auth::Principal;
@@ -154,17 +154,7 @@ pub(super) async fn scan(
             return Err(ApiError::invalid(format!("limit: got {limit}; {expected} is expected")).with("field", "limit"));
         }
     };
-    for (field, text) in [("prefix", Some(&query.prefix)), ("after", query.after.as_ref())] {
-        if text.is_some_and(|text| text.len() > kv_api::MAX_KEY_BYTES) {
-            let detail = format!("{field}: at most {} bytes are allowed", kv_api::MAX_KEY_BYTES);
-            return Err(ApiError::invalid(detail).with("field", field));
-        }
-    }
-    let range = ScanRange {
-        prefix: query.prefix,
-        after: query.after,
-        reverse: query.reverse,
-    };
+    let range = range_of(query)?;
     let answer = api
         .run_sized(
             rights::cost(&principal, &range.prefix, SCAN_OPERATIONS),
@@ -172,6 +162,32 @@ pub(super) async fn scan(
         )
         .await?;
     Ok(([(CONTENT_TYPE, "application/json")], answer).into_response())
+}
+
+pub(super) async fn export(
+    State(api): State<Api>,
+    Query(query): Query<ScanQuery>,
+) -> Result<Json<ExportPage>, ApiError> {
+    let range = range_of(query)?;
+    api.run_sized(SCAN_OPERATIONS, move |ops| async move {
+        crate::export::page(&ops.front, range).await
+    })
+    .await
+    .map(Json)
+}
+
+fn range_of(query: ScanQuery) -> Result<ScanRange, ApiError> {
+    for (field, text) in [("prefix", Some(&query.prefix)), ("after", query.after.as_ref())] {
+        if text.is_some_and(|text| text.len() > kv_api::MAX_KEY_BYTES) {
+            let detail = format!("{field}: at most {} bytes are allowed", kv_api::MAX_KEY_BYTES);
+            return Err(ApiError::invalid(detail).with("field", field));
+        }
+    }
+    Ok(ScanRange {
+        prefix: query.prefix,
+        after: query.after,
+        reverse: query.reverse,
+    })
 }
 
 /// The consistency as the register names it.

@@ -114,6 +114,7 @@ pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, a
         .get("/openapi.json", Right::Public, openapi::openapi)
         .get("/explain/{*key}", Right::Kv, explain::explain)
         .get("/kv", Right::Kv, kv::scan)
+        .get("/export", Right::Admin, kv::export)
         .merge(key_routes("/kv/"))
         .merge(key_routes("/kv/cas"))
         .post("/kv/cas", Right::Kv, kv::cas)

@@ -17,6 +17,10 @@ pub(super) fn paths() -> Value {
         "/kv/cas": {"post": cas()},
         "/kv/batch": {"post": batch()},
         "/watch": {"get": watch()},
+        "/export": {"get": Operation::new("exportKeys", "keys", "All keys with their expiry and fence, for backups")
+            .with(optional("after", "The `next` of the page before", beginning()))
+            .json(200, "A page", named("Export"))
+            .done(&[422])},
         "/lock/acquire/{key}": {"post": acquire()},
         "/lock/renew/{key}": {"post": renew()},
         "/lock/release/{key}": {"post": release()},

@@ -13,6 +13,12 @@ pub(super) fn all() -> Value {
             "items": {"type": "array", "items": named("Item")},
             "next": text_or_null("Pass as `after` for the next page; null at the end"),
         })),
+        "Export": whole(json!({
+            "items": {"type": "array", "items": object(&["key", "value"], json!({
+                "key": text("The key"), "value": any("Its value"), "expires_at_ms": count("Its end, in Unix milliseconds"), "fence": fence(),
+            }))},
+            "next": text_or_null("Pass as `after` for the next page; null at the end"),
+        })),
         "Put": object(&["value"], json!({"value": any("The new value"), "ttl_sec": or_null(ttl_sec()), "fence": or_null(fence())})),
         "PutAnswer": object(&["ok", "written", "rf"], json!({
             "ok": {"type": "boolean", "description": "False when its fence was lower than the key has seen"},

@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use register::message::{AcceptedChange, ChangesReply, Held, List, PageReply, Reply};
-use register::proposer::{Event, Outcome};
-use register::{HlcTime, Key, Request, Standing};
+use register::message::{AcceptedChange, ChangesReply, Held, List, PageReply};
+use register::proposer::Outcome;
+use register::{HlcTime, Key, Standing};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use super::event;
 use super::feeds::Feeds;
@@ -18,8 +18,6 @@ use super::merger::Merger;
 use super::position::{Cursor, Position};
 use super::tail::{RANGE_LIMIT, TailRead, is_whole};
 use crate::front::{Front, KeyCommand};
-use crate::ring::Preference;
-use crate::transport::Mailbox;
 use crate::transport::changes::{ChangesClient, FeedRange};
 
 /// Bytes of events after which a piece is sent; one event may be longer.
@@ -28,8 +26,6 @@ pub(super) const PIECE_BYTES: usize = 64 << 10;
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
 /// Keys that one watcher settles at a time.
 const MAX_SETTLES: usize = 8;
-/// How long nodes may take to say what they hold.
-const READ_TIMEOUT: Duration = Duration::from_millis(700);
 /// Records asked for at once when a hole is filled.
 const PAGE_RECORDS: u32 = 512;
 /// Pause before a node is asked again that could not be.
@@ -410,11 +406,11 @@ impl Watcher {
     fn begin_settling(&mut self) {
         let now_ms = self.now_ms();
         let room = MAX_SETTLES - self.settling;
-        for (key, preference) in self.merger.due(now_ms, room) {
+        for (key, _) in self.merger.due(now_ms, room) {
             self.settling += 1;
             let front = Arc::clone(&self.feeds.front);
             self.jobs.push(Box::pin(async move {
-                let answers = settle(&front, &key, &preference).await;
+                let answers = settle(&front, &key).await;
                 JobResult::Settled {
                     key,
                     begun_ms: now_ms,
@@ -447,35 +443,10 @@ impl Watcher {
 }
 
 /// Reads a key, which brings its newest state to a quorum, and asks the nodes of its list what they hold. None when it cannot be read.
-async fn settle(front: &Front, key: &Key, preference: &Preference) -> Option<Vec<(usize, Held)>> {
+async fn settle(front: &Front, key: &Key) -> Option<Vec<(usize, Held)>> {
     match front.run(KeyCommand::get(key.clone())).await {
         Outcome::Answered { .. } => {}
         _ => return None,
     }
-    let mailbox = Mailbox::new();
-    for (rank, &node) in preference.nodes.iter().enumerate() {
-        front
-            .transport
-            .send(node, key.clone(), Request::Read, &mailbox, 1, rank);
-    }
-    let mut answers = Vec::new();
-    let mut left = preference.nodes.len();
-    let collect = async {
-        while left > 0 {
-            for event in mailbox.take().await {
-                left = left.saturating_sub(1);
-                if let Event::Reply {
-                    rank,
-                    reply: Reply::Holds(held),
-                    ..
-                } = event
-                {
-                    answers.push((preference.nodes[rank], held));
-                }
-            }
-        }
-    };
-    // Nodes that do not answer in time do not count.
-    let _ = timeout(READ_TIMEOUT, collect).await;
-    Some(answers)
+    Some(front.copies(key, |_| true).await)
 }

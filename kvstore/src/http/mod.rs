@@ -12,11 +12,13 @@ mod tests;
 
 use std::sync::Arc;
 
-use axum::extract::DefaultBodyLimit;
-use axum::http::Method;
+use axum::extract::{DefaultBodyLimit, State};
+use axum::http::{Method, StatusCode};
+use register::Standing;
+use serde_json::{Value, json};
 use service::Tasks;
 use service::auth::Right;
-use service::http::{ApiError, Routes, Server, ShortCut, ShortCuts, health};
+use service::http::{ApiError, Json, Routes, Server, ShortCut, ShortCuts, health};
 use service::metrics::Metrics;
 
 use crate::node::Node;
@@ -59,8 +61,11 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
     let batch = key_routes("/kv/batch")
         .post("/kv/batch", Right::Admin, batch::batch)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
+    let checks = tasks.clone();
+    let voting = move |State(node): State<Arc<Node>>| std::future::ready(ready_and_voting(&node, &checks));
     let routes = Routes::new()
         .get("/health", Right::Public, health)
+        .get("/ready/voting", Right::Public, voting)
         .get("/kv", Right::Admin, routes::scan)
         // Keys may be called "cas" or "batch", so these paths give only POST to the call.
         .post("/kv/cas", Right::Admin, routes::cas)
@@ -74,6 +79,16 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .merge(batch)
         .with_state(node);
     Server::new(tasks, metrics, body_limit_bytes, guard).with_short_cuts(routes, short_cuts)
+}
+
+/// `/ready/voting`: like `/ready`, but only while the node counts for quorums. A rolling restart waits for it before it stops the next node.
+fn ready_and_voting(node: &Node, tasks: &Tasks) -> (StatusCode, Json<Value>) {
+    let readiness = tasks.readiness();
+    let (code, status) = match node.store().progress().standing {
+        Standing::Voting => (readiness.status_code(), readiness.status),
+        _ => (StatusCode::SERVICE_UNAVAILABLE, "not voting"),
+    };
+    (code, Json(json!({ "status": status })))
 }
 
 fn key_routes(path: &str) -> Routes<Arc<Node>> {

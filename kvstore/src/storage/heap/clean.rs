@@ -10,6 +10,8 @@ use super::{Heap, HeapError};
 /// Bytes examined for every byte written, while garbage outweighs live records.
 pub(super) const CLEAN_PER_BYTE: u64 = 2;
 
+/// Bytes examined for every dropped record. Deletions write little and leave much garbage.
+pub(super) const CLEAN_PER_REMOVAL: u64 = if cfg!(test) { 64 } else { 4 * 1024 };
 /// Bytes read at a time. The buffer grows for a longer entry.
 const CLEAN_BYTES: usize = if cfg!(test) { 256 } else { 64 * 1024 };
 

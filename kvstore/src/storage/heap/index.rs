@@ -179,7 +179,13 @@ impl Index {
                 self.live_bytes += held.place.bytes();
                 shard.insert(key, held)
             }
-            None => shard.remove(&key),
+            None => {
+                // After many deletions the memory is given back.
+                if shard.len() < shard.capacity() / 4 {
+                    shard.shrink_to_fit();
+                }
+                shard.remove(&key)
+            }
         };
         self.live_bytes -= before.map_or(0, |before| before.place.bytes());
     }

@@ -31,7 +31,7 @@ use register::Key;
 use rusqlite::Connection;
 
 use super::rows::Stored;
-use clean::{CLEAN_PER_BYTE, Cleaned};
+use clean::{CLEAN_PER_BYTE, CLEAN_PER_REMOVAL, Cleaned};
 use index::{MAX_ENTRY_BYTES, Place};
 use segment::{Entry, Segment};
 
@@ -152,6 +152,7 @@ impl Heap {
 
     /// Drops the record of a key. The same transaction has to delete the key from table `keys`.
     pub(crate) fn remove(&mut self, key: &Key) {
+        self.to_clean += CLEAN_PER_REMOVAL;
         self.moves.held.push((self.fingerprints.of(key.as_text()), None));
     }
 

@@ -45,6 +45,7 @@ pub use crate::guard::CLIENT_HEADER;
 use crate::guard::RouteGuard;
 pub use crate::secret::{ADMIN, CUSTOMER, METRICS, Secret, WORKFLOW_STEP, new_secret};
 pub use crate::store::{AUDIT_PREFIX, AUTH_PREFIX};
+pub use mirror::REVISION;
 
 /// Where a server reads the stored keys.
 #[derive(Debug, Clone, Copy)]

@@ -22,7 +22,8 @@ use crate::store::{AUTH_PREFIX, Store, unavailable};
 /// A copy that was not confirmed for this long may hold revoked keys, and is not used.
 pub(crate) const STALE_AFTER: Duration = Duration::from_secs(30);
 
-const REVISION: &str = "auth:revision";
+/// Servers read all API keys again when this key of the KV is written.
+pub const REVISION: &str = "auth:revision";
 const POLL_EVERY: Duration = Duration::from_millis(500);
 /// Requests with unknown keys cause extra reads, at least this far apart.
 const READ_GAP: Duration = Duration::from_millis(25);

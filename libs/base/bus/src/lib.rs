@@ -20,8 +20,8 @@
 //!   it never loses it.
 
 pub use in_process::InProcess;
-pub use login::Login;
 pub use rabbit::{ConfigError, DEFAULT_PASSWORDS, DEFAULT_URL, Rabbit, serve_with_rabbit, with_rabbit};
+pub use settings::{BrokerArgs, QueueType};
 
 use std::fmt;
 
@@ -33,8 +33,8 @@ mod disposition;
 mod in_process;
 pub mod limits;
 mod lock;
-mod login;
 mod rabbit;
+mod settings;
 #[cfg(feature = "testing")]
 pub mod testing;
 

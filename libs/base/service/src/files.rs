@@ -1,9 +1,9 @@
 //! The limit on open files, files and folders that only their owner can read, and what databases need beyond SQLite.
 
 use std::fs::{DirBuilder, File, TryLockError};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rlimit::{INFINITY, Resource, increase_nofile_limit};
 
@@ -35,23 +35,63 @@ pub fn create_private(path: &Path) -> io::Result<()> {
 /// # Errors
 /// What the system says.
 pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    let mut unfinished = path.as_os_str().to_owned();
-    unfinished.push(".new");
-    let unfinished = Path::new(&unfinished);
-    // A crash may have left one.
-    match std::fs::remove_file(unfinished) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => create_private(unfinished)?,
+    let mut new = NewFile::create(path)?;
+    new.file.write_all(text.as_bytes())?;
+    new.finish()
+}
+
+/// Like [`write_private`], for a file that is written piece by piece. If it is dropped unfinished, nothing is replaced.
+#[derive(Debug)]
+pub struct NewFile {
+    /// Where to write.
+    pub file: File,
+    unfinished: PathBuf,
+    path: PathBuf,
+}
+
+impl NewFile {
+    /// Begins it beside `path`.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn create(path: &Path) -> io::Result<Self> {
+        let mut unfinished = path.as_os_str().to_owned();
+        unfinished.push(".new");
+        let unfinished = Path::new(&unfinished);
+        // A crash may have left one.
+        match std::fs::remove_file(unfinished) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => create_private(unfinished)?,
+        }
+        Ok(Self {
+            file: File::options().write(true).open(unfinished)?,
+            unfinished: unfinished.to_owned(),
+            path: path.to_owned(),
+        })
     }
-    std::fs::write(unfinished, text)?;
-    if let Ok(old) = path.metadata() {
-        std::os::unix::fs::chown(unfinished, Some(old.uid()), Some(old.gid()))?;
-        std::fs::set_permissions(unfinished, old.permissions())?;
+
+    /// Syncs it and gives it its name.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn finish(self) -> io::Result<()> {
+        let Self { file, unfinished, path } = &self;
+        if let Ok(old) = path.metadata() {
+            std::os::unix::fs::chown(unfinished, Some(old.uid()), Some(old.gid()))?;
+            std::fs::set_permissions(unfinished, old.permissions())?;
+        }
+        file.sync_all()?;
+        std::fs::rename(unfinished, path)?;
+        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
     }
-    File::open(unfinished)?.sync_all()?;
-    std::fs::rename(unfinished, path)?;
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+}
+
+impl Drop for NewFile {
+    fn drop(&mut self) {
+        // After `finish` there is nothing to remove.
+        let _ = std::fs::remove_file(&self.unfinished);
+    }
 }
 
 /// Locks the file `PATH.lock`, which is created if it is missing. The lock ends when the returned file is closed, at the

@@ -17,6 +17,9 @@ pub const DELIVERIES_INDEX_MAX: usize = 1_000;
 /// Key that exists while a dispatcher runs and reaches the KV. It expires a few seconds after the last one has stopped.
 pub const DISPATCHER_ALIVE: &str = "dispatcher_alive";
 
+/// Key of the counts of the orders that were removed from the KV ([`crate::removed::Removed`]).
+pub const REMOVED_DELIVERIES: &str = "stats:deliveries:removed";
+
 /// Prefix of the delivery records; ids are UUIDv7, so key order is age order.
 pub const DELIVERY_PREFIX: &str = "delivery:";
 

@@ -17,5 +17,6 @@ pub mod keys;
 pub mod no_fly;
 pub mod order;
 pub mod priority;
+pub mod removed;
 pub mod way;
 pub mod zones;

@@ -3,6 +3,7 @@
 //! Values travel as raw JSON text ([`RawValue`]), so that a number comes back exactly as it was written.
 
 mod batch_op;
+mod export;
 mod lock_answer;
 mod request;
 mod token;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 pub use serde_json::value::RawValue;
 
 pub use batch_op::{BatchOp, NamedOp};
+pub use export::{ExportItem, ExportPage};
 pub use request::{ParseRequestNameError, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
 pub use token::Token;
 

@@ -50,6 +50,17 @@ impl OpResult {
         }
     }
 
+    /// Discards the answer.
+    ///
+    /// # Errors
+    /// The error of a failed operation. A refusal is no error.
+    pub fn check(self) -> Result<(), KvError> {
+        match self {
+            Self::Failed(error) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// The parsed value of a `get`.
     ///
     /// # Errors

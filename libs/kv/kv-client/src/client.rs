@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use http_client::{Credentials, Method};
 use kv_api::{
-    BatchOp, CasAnswer, CasBody, Item, MAX_BATCH_OPS, MAX_SCAN_LIMIT, NamedBatchBody, NamedOp, OkAnswer, PutAnswer,
-    PutBody, RawValue, RequestName, ScanAnswer, Version, check_key, encode_key,
+    BatchOp, CasAnswer, CasBody, ExportPage, Item, MAX_BATCH_OPS, MAX_SCAN_LIMIT, NamedBatchBody, NamedOp, OkAnswer,
+    PutAnswer, PutBody, RawValue, RequestName, ScanAnswer, Version, check_key, encode_key,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -116,8 +116,8 @@ impl<T> Page<T> {
 }
 
 impl Kv {
-    /// A client of the kvfront at `base_url` (`http://host:port`). Several URLs can be given, separated by commas: if no connection to one
-    /// can be made, the client tries the next. This does not connect yet.
+    /// A client of the kvfront at `base_url` (`http://host:port`). Several URLs can be given, separated by commas: the client leaves one
+    /// that fails or is slow. This does not connect yet.
     ///
     /// # Errors
     /// [`KvError::Invalid`] for anything but http and https URLs.
@@ -264,6 +264,7 @@ impl Kv {
             ops: ops.into_iter().map(named).collect(),
             ordered,
         };
+        let front = self.transport.fronts.current();
         let answer: Option<Results> = self
             .transport
             .call(effect, Method::POST, "/kv/batch", Some(&body))
@@ -276,12 +277,18 @@ impl Kv {
                 format_args!("{got} results for {asked} operations"),
             ));
         }
-        Ok(body
+        let results: Vec<_> = body
             .ops
             .iter()
             .zip(results)
             .map(|(named, result)| typed(&named.op, &result))
-            .collect())
+            .collect();
+        // A batch is answered with 200 even by a kvfront that reaches no node.
+        if matches!(&results[0], OpResult::Failed(error) if error.is_outage()) && !results.iter().any(OpResult::is_done)
+        {
+            self.transport.fronts.note_refusal(front);
+        }
+        Ok(results)
     }
 
     /// A name for a change, if changes are retried.
@@ -364,6 +371,16 @@ impl Kv {
                 return Ok(all);
             }
         }
+    }
+
+    /// One page of all keys after `after`, with everything that a backup needs.
+    ///
+    /// # Errors
+    /// See [`KvError`]; never [`KvError::Unknown`].
+    pub async fn export(&self, after: &str) -> Result<ExportPage, KvError> {
+        let path = format!("/export?after={}", encode_key(after));
+        let answer = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
+        answer.ok_or_else(|| no_such_call("GET /export"))
     }
 
     /// The cluster as a kvfront sees it, as JSON: nodes, ring, and which nodes are up (`GET /cluster`).

@@ -57,6 +57,12 @@ impl KvError {
         matches!(self, Self::Unknown { .. })
     }
 
+    /// True if the KV failed, and not the call: a call that may be repeated can succeed later.
+    #[must_use]
+    pub fn is_outage(&self) -> bool {
+        self.is_retryable() || self.is_outcome_unknown()
+    }
+
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
         Self::Invalid { detail: detail.into() }
     }

@@ -1,5 +1,6 @@
 //! The client against the fake server, and against connections that break.
 
+mod failover;
 mod secrets;
 
 use std::time::{Duration, Instant};

@@ -2,7 +2,6 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use http_client::{Client, Credentials, Error, Method, Response, StatusCode, Url};
@@ -11,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trace::{Context, Kind, Span};
 
+use crate::fronts::Fronts;
 use crate::{KvError, Options};
 
 /// A stream without data for this long counts as broken: the server sends a sign of life every 10 s.
@@ -53,10 +53,7 @@ pub(crate) struct Transport {
     http: Client,
     /// For answers without an end.
     streams: Client,
-    /// Without trailing slash.
-    bases: Vec<String>,
-    /// Index of the kvfront that took the last connection.
-    preferred: AtomicUsize,
+    pub(crate) fronts: Fronts,
     options: Options,
 }
 
@@ -87,8 +84,7 @@ impl Transport {
         Ok(Arc::new(Self {
             http,
             streams,
-            bases,
-            preferred: AtomicUsize::new(0),
+            fronts: Fronts::new(bases),
             options,
         }))
     }
@@ -165,7 +161,7 @@ impl Transport {
         let mut lost: Option<KvError> = None;
         loop {
             let error = match self.once(effect, &attempt, method, path, body.clone(), what).await {
-                Err(error) if error.is_retryable() || error.is_outcome_unknown() => error,
+                Err(error) if error.is_outage() => error,
                 // The refusal does not say whether an earlier attempt with unknown outcome took effect.
                 Err(error) => return Err(lost.unwrap_or(error)),
                 Ok(answer) => return Ok(answer),
@@ -196,11 +192,8 @@ impl Transport {
         what: &str,
     ) -> Result<Answer, KvError> {
         let body = body.map(bytes::Bytes::from);
-        let first = self.preferred.load(Ordering::Relaxed);
         let mut unreachable = Vec::new();
-        for step in 0..self.bases.len() {
-            let index = (first + step) % self.bases.len();
-            let base = &self.bases[index];
+        for (front, base) in self.fronts.in_order() {
             let mut request = self.http.request(method.clone(), format!("{base}{path}"));
             if let Some(body) = &body {
                 request = request
@@ -218,10 +211,17 @@ impl Transport {
                     request = request.header(name, value);
                 }
             }
-            match request.send().await {
+            let sent = self.fronts.waiting_for(front, request.send()).await;
+            if sent.as_ref().is_err_and(|error| !matches!(error, Error::Invalid(_))) {
+                self.fronts.note_silence(front);
+            }
+            match sent {
                 Ok(response) => {
-                    self.preferred.store(index, Ordering::Relaxed);
-                    return self.read(effect, response, path, what).await;
+                    let answer = self.read(effect, response, path, what).await;
+                    if answer.as_ref().is_err_and(KvError::is_outage) {
+                        self.fronts.note_refusal(front);
+                    }
+                    return answer;
                 }
                 Err(Error::Connect(why)) => unreachable.push(format!("{base}: {why}")),
                 Err(Error::Invalid(why)) => return Err(KvError::invalid(format!("{what}: {why}"))),
@@ -233,15 +233,17 @@ impl Transport {
         })
     }
 
-    /// Requests `path` from one kvfront after the other until one answers, and returns its answer as a stream.
-    pub(crate) async fn stream(&self, path: &str) -> Result<Response, KvError> {
+    /// Requests `path` from one kvfront after the other until one answers, and returns its number and its answer as a stream.
+    pub(crate) async fn stream(&self, path: &str) -> Result<(usize, Response), KvError> {
         let what = named(&Method::GET, path);
-        let first = self.preferred.load(Ordering::Relaxed);
         let mut last = None;
-        for step in 0..self.bases.len() {
-            let base = &self.bases[(first + step) % self.bases.len()];
-            let error = match self.streams.get(format!("{base}{path}")).send().await {
-                Ok(response) if response.status().is_success() => return Ok(response),
+        for (front, base) in self.fronts.in_order() {
+            let opening = self
+                .fronts
+                .waiting_for(front, self.streams.get(format!("{base}{path}")).send());
+            let opened = tokio::time::timeout(self.options.request_timeout, opening).await;
+            let error = match opened.unwrap_or(Err(Error::Timeout)) {
+                Ok(response) if response.status().is_success() => return Ok((front, response)),
                 Ok(response) => match self.read(Effect::Read, response, path, &what).await {
                     // This kvfront has too many watchers or is not ready; another one may be.
                     Err(error) if error.is_retryable() => error,

@@ -51,10 +51,19 @@ pub struct Watch {
     prefix: String,
     /// Id of the last event.
     after: Option<String>,
-    feed: Option<(Response, Lines)>,
+    feed: Option<Feed>,
     pause: Duration,
     /// The feed is not opened before this time.
     not_before: Option<Instant>,
+}
+
+/// An open stream.
+#[derive(Debug)]
+struct Feed {
+    response: Response,
+    lines: Lines,
+    front: usize,
+    opened_at: Instant,
 }
 
 impl Kv {
@@ -88,14 +97,24 @@ impl Watch {
     }
 
     async fn try_next(&mut self) -> Result<WatchEvent, KvError> {
-        let Some((response, lines)) = &mut self.feed else {
+        let Some(Feed {
+            response,
+            lines,
+            front,
+            opened_at,
+        }) = &mut self.feed
+        else {
             return self.open().await;
         };
         loop {
             if let Some(event) = lines.take() {
                 return read(&event, &mut self.after);
             }
-            match response.chunk().await {
+            let chunk = tokio::select! {
+                chunk = response.chunk() => chunk,
+                () = self.transport.fronts.left(*front, *opened_at) => return Err(unavailable("its kvfront does not answer")),
+            };
+            match chunk {
                 Ok(Some(piece)) => lines.add(&piece, self.transport.max_answer_bytes())?,
                 Ok(None) => return Err(unavailable("it ended")),
                 Err(error) => return Err(unavailable(&error.to_string())),
@@ -114,8 +133,13 @@ impl Watch {
             path.push_str(&encode_key(after));
         }
         match self.transport.stream(&path).await {
-            Ok(response) => {
-                self.feed = Some((response, Lines::default()));
+            Ok((front, response)) => {
+                self.feed = Some(Feed {
+                    response,
+                    lines: Lines::default(),
+                    front,
+                    opened_at: Instant::now(),
+                });
                 Box::pin(self.try_next()).await
             }
             // No kvfront knows this position any more. Start at the current one and report a gap.

@@ -207,6 +207,12 @@ impl Service {
             .iter()
             .map(String::as_str)
             .chain([name])
+            // The second of each in compose.yml shares the certificate of the first.
+            .chain(
+                ["kvfront_2", "lb_2"]
+                    .into_iter()
+                    .filter(|second| second.strip_suffix("_2") == Some(name)),
+            )
             .chain(LOCAL_HOSTS)
             .collect();
         let mut request = request(name, hosts.into_iter().map(str::to_owned).collect(), days)?;

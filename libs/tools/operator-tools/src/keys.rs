@@ -7,7 +7,7 @@ use std::time::Duration;
 use access::Secret;
 use anyhow::{Context as _, anyhow, bail};
 use clap::{Args as ClapArgs, Subcommand};
-use http_client::{Method, Url};
+use http_client::{Credentials, Method, Url};
 use serde_json::{Value, json};
 use service::auth::{ClientArgs, DEFAULT_TENANT, Role, SecretArgs};
 use service::door::leads_here;
@@ -73,7 +73,7 @@ enum Action {
 }
 
 #[derive(Debug, ClapArgs)]
-struct SecretSource {
+pub(crate) struct SecretSource {
     #[command(flatten)]
     secret: SecretArgs,
 
@@ -83,8 +83,20 @@ struct SecretSource {
 }
 
 impl SecretSource {
-    fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         self.secret.secret.is_some()
+    }
+
+    /// Gives credentials without a key that of an administrator, derived from the secret.
+    pub(crate) fn authorize(&self, urls: &str, credentials: &mut Credentials) -> anyhow::Result<()> {
+        // A secret that merely lies in the current folder must not reach another installation.
+        let is_local = |url: Url| url.password().is_none() && leads_here(url.host_str().unwrap_or_default().as_bytes());
+        if credentials.authorization.is_none()
+            && (self.is_given() || urls.split(',').all(|url| Url::parse(url).is_ok_and(is_local)))
+        {
+            credentials.authorization = Some(self.read()?.authorization(access::ADMIN, DEFAULT_TENANT));
+        }
+        Ok(())
     }
 
     fn read(&self) -> anyhow::Result<Secret> {
@@ -123,15 +135,9 @@ impl AdminArgs {
     pub(crate) fn connect(&self) -> anyhow::Result<Gateway> {
         let url = self.port_base.url(self.url.as_deref(), ports::LB)?;
         let mut credentials = self.client.credentials()?;
-        // A secret that merely lies in the current folder must not reach another installation.
-        let is_local = |url: Url| url.password().is_none() && leads_here(url.host_str().unwrap_or_default().as_bytes());
-        if credentials.authorization.is_none() && (self.source.is_given() || Url::parse(&url).is_ok_and(is_local)) {
-            let secret = self
-                .source
-                .read()
-                .context("this needs the installation's secret, or the API_KEY of an administrator")?;
-            credentials.authorization = Some(secret.authorization(access::ADMIN, DEFAULT_TENANT));
-        }
+        self.source
+            .authorize(&url, &mut credentials)
+            .context("this needs the installation's secret, or the API_KEY of an administrator")?;
         Gateway::with_credentials(&url, &credentials)
     }
 

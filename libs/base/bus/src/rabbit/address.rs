@@ -16,6 +16,12 @@ pub enum ConfigError {
         "SECURE=1 does not accept the broker's default password: give the broker's user another one, and put it into the URL, RABBIT_PASS_FILE or RABBIT_PASS"
     )]
     DefaultPassword,
+    /// Never returned: `amqps://` is supported. It stays for programs that match on it.
+    #[error("broker URL {url:?} asks for TLS")]
+    Tls {
+        /// The URL without its password.
+        url: String,
+    },
     /// Not a URL that names an AMQP broker.
     #[error(
         "broker URL {url:?} is not usable: {reason}; expected amqp://host:port/vhost, with user:password@ before the host or in RABBIT_USER and RABBIT_PASS"
@@ -28,6 +34,25 @@ pub enum ConfigError {
     },
 }
 
+/// The URLs in a list. A comma separates only before a scheme, because a password may have one too.
+pub(crate) fn split(urls: &str) -> Vec<&str> {
+    let (mut list, mut begin) = (Vec::new(), 0);
+    for (comma, _) in urls.match_indices(',') {
+        let rest = urls[comma + 1..].trim_start();
+        if rest.starts_with("amqp://") || rest.starts_with("amqps://") {
+            list.push(urls[begin..comma].trim());
+            begin = comma + 1;
+        }
+    }
+    list.push(urls[begin..].trim().trim_end_matches(','));
+    list
+}
+
+/// Parses the URLs of a cluster's nodes. There is at least one.
+pub(super) fn parse_all(urls: &str) -> Result<Vec<AMQPUri>, ConfigError> {
+    split(urls).into_iter().map(parse).collect()
+}
+
 /// Parses a broker's URL. It differs from lapin where lapin's behaviour is surprising: the path `/` means the default
 /// vhost, as in most clients, and values that lapin would silently replace by `localhost` are refused.
 pub(crate) fn parse(url: &str) -> Result<AMQPUri, ConfigError> {
@@ -38,6 +63,14 @@ pub(crate) fn parse(url: &str) -> Result<AMQPUri, ConfigError> {
     let Some((_, rest)) = url.split_once("://") else {
         return Err(malformed("it does not begin with amqp://".into()));
     };
+    if rest
+        .rsplit('@')
+        .next()
+        .and_then(|rest| rest.split('/').next())
+        .is_some_and(|hosts| hosts.contains(','))
+    {
+        return Err(malformed("each of several addresses must begin with amqp://".into()));
+    }
     let mut uri: AMQPUri = url.parse().map_err(|reason: String| {
         let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
         if rest.contains('@') && !authority.contains('@') {
@@ -92,8 +125,24 @@ fn without_password(url: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{ConfigError, parse};
+    use super::{ConfigError, display, parse, parse_all};
     use crate::limits::HEARTBEAT_SEC;
+
+    #[test]
+    fn a_list_names_several_nodes_and_a_password_may_have_commas() {
+        let nodes = parse_all("amqp://u:x,y@a/%2f, amqps://b:1,amqp://c,").unwrap();
+        assert_eq!(
+            nodes.iter().map(display).collect::<Vec<_>>(),
+            ["a:5672", "b:1", "c:5672"]
+        );
+        assert_eq!(nodes[0].authority.userinfo.password, "x,y");
+        for bad in ["amqp://a,b", "amqp://a:1,b:2/%2f"] {
+            assert!(
+                parse_all(bad).unwrap_err().to_string().contains("each of several"),
+                "{bad}"
+            );
+        }
+    }
 
     #[test]
     fn defaults_are_filled_in() {

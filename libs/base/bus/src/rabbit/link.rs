@@ -23,7 +23,7 @@ use tracing::{error, info, warn};
 use super::{topology, tunnel};
 use crate::limits::{CLOSE_TIMEOUT, CONNECT_TIMEOUT, DECLARE_RETRY_AFTER, PUBLISH_CONCURRENCY, TCP_CONNECT_TIMEOUT};
 use crate::lock::lock;
-use crate::{Fanout, Letter, PublishError, Topic};
+use crate::{Fanout, Letter, PublishError, QueueType, Topic};
 
 /// AMQP's delivery mode for messages that are written to disk.
 const PERSISTENT: u8 = 2;
@@ -38,6 +38,7 @@ pub(super) struct Link {
     _socket: Socket,
     declared: Mutex<HashMap<Topic, Declaration>>,
     publishers: Publishers,
+    pub(super) queues: QueueType,
 }
 
 /// Why a message was not sent, or not confirmed.
@@ -102,7 +103,7 @@ impl fmt::Debug for Link {
 }
 
 /// Connects and logs in. Dropping the future aborts the attempt.
-pub(super) async fn open(uri: &AMQPUri, tls: &Tls) -> Result<Link, String> {
+pub(super) async fn open(uri: &AMQPUri, queues: QueueType, tls: &Tls) -> Result<Link, String> {
     let socket = Socket::default();
     let (state, tls) = (Arc::clone(&socket.0), tls.clone());
     let runtime = lapin::runtime::default_runtime().map_err(|error| error.to_string())?;
@@ -144,6 +145,7 @@ pub(super) async fn open(uri: &AMQPUri, tls: &Tls) -> Result<Link, String> {
     Ok(Link {
         connection,
         _socket: socket,
+        queues,
         declared: Mutex::default(),
         publishers: Publishers {
             idle: Mutex::default(),
@@ -220,8 +222,9 @@ impl Link {
     ) -> Result<(), PublishError> {
         self.check_unblocked(&topic.name)?;
         self.declare(topic).await?;
+        let queue = self.queues.queue_of(topic);
         let (exchange, routing_key) = match topic.fanout {
-            Fanout::Work => ("", topic.name.as_str()),
+            Fanout::Work => ("", queue.as_str()),
             Fanout::Broadcast => (topic.name.as_str(), ""),
         };
         let mut properties = BasicProperties::default();
@@ -315,7 +318,7 @@ impl Link {
             .create_channel()
             .await
             .map_err(|error| self.failed(&topic.name, error.into()))?;
-        match topology::declare(&channel, topic).await {
+        match topology::declare(&channel, topic, self.queues).await {
             Ok(()) => {
                 lock(&self.declared).insert(topic.clone(), Declaration::Done);
                 Ok(())

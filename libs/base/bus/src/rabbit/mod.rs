@@ -34,7 +34,7 @@ pub use address::{ConfigError, DEFAULT_PASSWORDS};
 
 use crate::backoff::Backoff;
 use crate::limits::{self, ATTACH_TIMEOUT, CONFIRM_TIMEOUT, DRAIN_TIMEOUT, STABLE_AFTER};
-use crate::{Bus, Letter, Login, PublishError, Subscription, Topic};
+use crate::{BrokerArgs, Bus, Letter, PublishError, QueueType, Subscription, Topic};
 use link::Link;
 use outage::{Outage, OutageNotice};
 
@@ -65,13 +65,13 @@ async fn close_after<Fut: Future>(rabbit: Arc<Rabbit>, work: impl FnOnce(Arc<dyn
 /// Runs a service as a program of its own does: with a bus over the broker of its settings.
 pub fn serve_with_rabbit(
     rabbit_url: &str,
-    login: &Login,
+    broker: &BrokerArgs,
     security: SecurityArgs,
     serve: impl FnOnce(Arc<dyn Bus>) -> Running + Send + 'static,
 ) -> Running {
-    let url = login.complete(rabbit_url);
+    let (url, broker) = (rabbit_url.to_owned(), broker.clone());
     Box::pin(async move {
-        let rabbit = Rabbit::connect_secured(&url, &security, &CancellationToken::new());
+        let rabbit = Rabbit::connect_secured(&url, &broker, &security, &CancellationToken::new());
         close_after(rabbit.context("RABBIT_URL (--rabbit-url)")?, serve).await
     })
 }
@@ -90,7 +90,9 @@ pub struct Rabbit {
 /// What the supervisor, the subscriptions and the publishers share.
 #[derive(Debug)]
 struct Shared {
-    uri: AMQPUri,
+    /// The nodes of the cluster. One is used at a time.
+    nodes: Vec<AMQPUri>,
+    queues: QueueType,
     /// For `amqps://`.
     tls: Tls,
     link: watch::Sender<LinkState>,
@@ -107,6 +109,7 @@ type LinkState = Result<Arc<Link>, String>;
 impl Rabbit {
     /// Starts connecting to the broker at `url` and returns at once. The URL is `amqp://user:password@host:port/vhost`,
     /// and only the host is required. An unreachable broker is not an error: the bus keeps trying until `shutdown`.
+    /// The URLs of several nodes of one cluster are separated by commas.
     ///
     /// # Panics
     /// If called outside a Tokio runtime.
@@ -123,31 +126,49 @@ impl Rabbit {
         reason = "the bus keeps the right to end with this token"
     )]
     pub fn connect_with_seed(url: &str, shutdown: CancellationToken, seed: u64) -> Result<Arc<Self>, ConfigError> {
-        Ok(Self::start(address::parse(url)?, Tls::default(), &shutdown, seed))
+        Ok(Self::start(
+            address::parse_all(url)?,
+            QueueType::Classic,
+            Tls::default(),
+            &shutdown,
+            seed,
+        ))
     }
 
-    /// Like [`Rabbit::connect`], with a program's certificates for `amqps://`.
+    /// Like [`Rabbit::connect`], with a program's settings, and its certificates for `amqps://`.
     ///
     /// # Errors
     /// The URL or a certificate cannot be used, or `SECURE=1` meets a default password.
     pub fn connect_secured(
         url: &str,
+        broker: &BrokerArgs,
         security: &SecurityArgs,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<Arc<Self>> {
-        let uri = address::parse(url)?;
-        if security.is_on() && DEFAULT_PASSWORDS.contains(&uri.authority.userinfo.password.as_str()) {
+        let nodes = address::parse_all(&broker.complete(url))?;
+        if security.is_on()
+            && nodes
+                .iter()
+                .any(|uri| DEFAULT_PASSWORDS.contains(&uri.authority.userinfo.password.as_str()))
+        {
             return Err(ConfigError::DefaultPassword.into());
         }
-        Ok(Self::start(uri, security.tls.load()?, shutdown, rand::random()))
+        Ok(Self::start(
+            nodes,
+            broker.rabbit_queues,
+            security.tls.load()?,
+            shutdown,
+            rand::random(),
+        ))
     }
 
-    fn start(uri: AMQPUri, tls: Tls, shutdown: &CancellationToken, seed: u64) -> Arc<Self> {
+    fn start(nodes: Vec<AMQPUri>, queues: QueueType, tls: Tls, shutdown: &CancellationToken, seed: u64) -> Arc<Self> {
         // A child token, so that dropping the bus does not stop the whole program.
         let shutdown = shutdown.child_token();
-        let (link, _) = watch::channel(Err(format!("still connecting to {}", address::display(&uri))));
+        let (link, _) = watch::channel(Err(format!("still connecting to {}", address::display(&nodes[0]))));
         let shared = Arc::new(Shared {
-            uri,
+            nodes,
+            queues,
             tls,
             link,
             shutdown: shutdown.clone(),
@@ -224,15 +245,16 @@ impl Shared {
 
 /// Keeps a connection open until shutdown, then closes it.
 async fn supervise(shared: Arc<Shared>) {
-    let broker = address::display(&shared.uri);
     let mut backoff = Backoff::new(shared.next_seed());
     let mut outage = Outage::default();
-    loop {
+    let mut broker = String::new();
+    for (attempt, uri) in (1..).zip(shared.nodes.iter().cycle()) {
+        broker = address::display(uri);
         let opened = tokio::select! {
             biased;
             () = shared.shutdown.cancelled() => break,
             // Boxed: lapin's handshake is a large future, and this task lives as long as the program.
-            opened = Box::pin(link::open(&shared.uri, &shared.tls)) => opened,
+            opened = Box::pin(link::open(uri, shared.queues, &shared.tls)) => opened,
         };
         match opened {
             Ok(link) => {
@@ -278,6 +300,10 @@ async fn supervise(shared: Arc<Shared>) {
                         .send_replace(Err(format!("cannot connect to {broker}: {reason}"))),
                 );
             }
+        }
+        // The pause comes after each round through the nodes.
+        if attempt % shared.nodes.len() != 0 {
+            continue;
         }
         tokio::select! {
             biased;

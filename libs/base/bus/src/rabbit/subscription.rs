@@ -265,7 +265,7 @@ impl Stop {
 
 async fn attach(link: &Link, topic: &Topic, prefetch: u16) -> Result<(Channel, Consumer), String> {
     let channel = link.create_channel().await?;
-    let queue = topology::declare_for_subscriber(&channel, topic).await?;
+    let queue = topology::declare_for_subscriber(&channel, topic, link.queues).await?;
     channel
         .basic_qos(prefetch, BasicQosOptions::default())
         .await

@@ -1,11 +1,11 @@
 //! The queues and exchanges of each topic, and clear errors if the broker has different ones.
 //!
-//! - Work: a durable classic queue that refuses messages when it is full. The consumer counts deliveries in a header.
-//!   Quorum queues would count on the broker, but they are not reliable enough: one that was declared just before its
-//!   broker was killed did not recover (RabbitMQ 3.10), and declaring it again hung. A lost classic queue is simply
-//!   declared again, which is fine for hints.
-//! - Dead letters: a durable classic queue, which never drops a message because it was read too often.
+//! - Work: a durable queue that refuses messages when it is full. The consumer counts deliveries in a header.
+//! - Dead letters: a durable queue, which never drops a message because it was read too often.
 //! - Broadcast: a durable fan-out exchange, and for each subscriber a classic queue that ends with its connection.
+//!
+//! The first two are classic queues by default. On a single RabbitMQ 3.10, a quorum queue that was declared just before
+//! the broker was killed did not recover, while a lost classic queue is simply declared again.
 //!
 //! If an argument changes here, existing queues cannot be declared any more (error 406). Such a change needs a note in
 //! the changelog.
@@ -17,24 +17,33 @@ use lapin::{Channel, ErrorKind, ExchangeKind};
 
 use crate::disposition::QueueKind;
 use crate::limits::{BROADCAST_QUEUE_MAX, DEAD_QUEUE_MAX, WORK_QUEUE_MAX};
-use crate::{Fanout, Topic};
+use crate::{Fanout, QueueType, Topic};
+
+impl QueueType {
+    /// The queue of a work topic. An existing queue cannot change its type, so each type has its own names.
+    pub(super) fn queue_of(self, topic: &Topic) -> String {
+        match self {
+            Self::Classic => topic.name.clone(),
+            Self::Quorum => format!("{topic}.q"),
+        }
+    }
+}
 
 /// Declares what publishing to `topic` needs. If the broker refuses, it closes `channel`, and the error says what to
 /// do.
-pub(super) async fn declare(channel: &Channel, topic: &Topic) -> Result<(), String> {
+pub(super) async fn declare(channel: &Channel, topic: &Topic, queues: QueueType) -> Result<(), String> {
     match QueueKind::of(topic) {
         QueueKind::Work => {
-            declare_dead(channel, &topic.dead()).await?;
+            declare_dead(channel, &topic.dead(), queues).await?;
             let arguments = table([
-                ("x-queue-type", text("classic")),
                 ("x-max-length", number(WORK_QUEUE_MAX)),
                 ("x-overflow", text("reject-publish")),
                 ("x-dead-letter-exchange", text("")),
-                ("x-dead-letter-routing-key", text(&topic.dead().name)),
+                ("x-dead-letter-routing-key", text(&queues.queue_of(&topic.dead()))),
             ]);
-            declare_durable(channel, &topic.name, arguments).await
+            declare_durable(channel, topic, queues, arguments).await
         }
-        QueueKind::Dead => declare_dead(channel, topic).await,
+        QueueKind::Dead => declare_dead(channel, topic, queues).await,
         QueueKind::Broadcast => channel
             .exchange_declare(
                 short(&topic.name),
@@ -51,10 +60,14 @@ pub(super) async fn declare(channel: &Channel, topic: &Topic) -> Result<(), Stri
 }
 
 /// Declares what consuming from `topic` needs, and returns the name of the queue.
-pub(super) async fn declare_for_subscriber(channel: &Channel, topic: &Topic) -> Result<ShortString, String> {
-    declare(channel, topic).await?;
+pub(super) async fn declare_for_subscriber(
+    channel: &Channel,
+    topic: &Topic,
+    queues: QueueType,
+) -> Result<ShortString, String> {
+    declare(channel, topic, queues).await?;
     if topic.fanout == Fanout::Work {
-        return Ok(short(&topic.name));
+        return Ok(short(&queues.queue_of(topic)));
     }
     let arguments = table([
         ("x-queue-type", text("classic")),
@@ -84,16 +97,29 @@ pub(super) async fn declare_for_subscriber(channel: &Channel, topic: &Topic) -> 
     Ok(queue.name().clone())
 }
 
-async fn declare_dead(channel: &Channel, dead: &Topic) -> Result<(), String> {
+async fn declare_dead(channel: &Channel, dead: &Topic, queues: QueueType) -> Result<(), String> {
     let arguments = table([
-        ("x-queue-type", text("classic")),
         ("x-max-length", number(DEAD_QUEUE_MAX)),
         ("x-overflow", text("drop-head")),
     ]);
-    declare_durable(channel, &dead.name, arguments).await
+    declare_durable(channel, dead, queues, arguments).await
 }
 
-async fn declare_durable(channel: &Channel, name: &str, arguments: FieldTable) -> Result<(), String> {
+async fn declare_durable(
+    channel: &Channel,
+    topic: &Topic,
+    queues: QueueType,
+    mut arguments: FieldTable,
+) -> Result<(), String> {
+    let name = &queues.queue_of(topic);
+    match queues {
+        QueueType::Classic => arguments.insert(short("x-queue-type"), text("classic")),
+        QueueType::Quorum => {
+            arguments.insert(short("x-queue-type"), text("quorum"));
+            // RabbitMQ 4 would drop a message after 20 deliveries. Only that version knows -1 for "no limit".
+            arguments.insert(short("x-delivery-limit"), AMQPValue::LongInt(i32::MAX))
+        }
+    };
     let options = QueueDeclareOptions {
         durable: true,
         ..QueueDeclareOptions::default()

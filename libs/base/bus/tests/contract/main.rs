@@ -1,5 +1,6 @@
-//! Tests the guarantees of the bus on each transport. The cases of `promises.rs` run once inside one process and once
-//! over a real RabbitMQ that is started for this test. `broker.rs` has the cases that only RabbitMQ can cause.
+//! Tests the guarantees of the bus on each transport. The cases of `promises.rs` run inside one process, and with both
+//! types of queues over a real RabbitMQ that is started for this test.
+//! `broker.rs` has the cases that only RabbitMQ can cause.
 
 #[cfg(test)]
 mod broker;
@@ -16,6 +17,15 @@ macro_rules! on_both {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $promise() {
                 crate::promises::$promise(crate::support::Fixture::in_process(stringify!($promise))).await;
+            })*
+        }
+
+        mod quorum_queues {
+            $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn $promise() {
+                if let Some(fixture) = crate::support::Fixture::quorum(concat!("q_", stringify!($promise))).await {
+                    crate::promises::$promise(fixture).await;
+                }
             })*
         }
 

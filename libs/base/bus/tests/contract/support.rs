@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bus::testing::Broker;
-use bus::{Bus, Delivery, InProcess, Rabbit, Subscription, Topic};
+use bus::{BrokerArgs, Bus, Delivery, InProcess, QueueType, Rabbit, Subscription, Topic};
 use bytes::Bytes;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -36,6 +36,24 @@ impl Fixture {
     pub(crate) async fn rabbit(name: &'static str) -> Option<Self> {
         let shutdown = CancellationToken::new();
         let bus = Rabbit::connect(shared_broker().await?, shutdown.clone()).expect("the URL is right");
+        until("the bus is connected", || bus.connected()).await;
+        Some(Self { bus, shutdown, name })
+    }
+
+    /// The same with quorum queues, and with a first address that refuses the connection.
+    pub(crate) async fn quorum(name: &'static str) -> Option<Self> {
+        let (shutdown, url) = (CancellationToken::new(), shared_broker().await?);
+        let broker = BrokerArgs {
+            rabbit_queues: QueueType::Quorum,
+            ..BrokerArgs::default()
+        };
+        let bus = Rabbit::connect_secured(
+            &format!("{url}/no-such-vhost,{url}"),
+            &broker,
+            &Default::default(),
+            &shutdown,
+        )
+        .expect("the URLs are right");
         until("the bus is connected", || bus.connected()).await;
         Some(Self { bus, shutdown, name })
     }

@@ -22,6 +22,7 @@ use tokio::sync::Semaphore;
 use self::call::{Call, call};
 pub use self::migrations::{MigrationError, Migrations};
 use self::postgres::Postgres;
+pub use self::postgres::{URL_FORM, check_url};
 use self::sqlite::Sqlite;
 pub use self::value::{Column, Row, Value};
 

@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::bail;
+use anyhow::anyhow;
 use futures_util::future::{FusedFuture, try_join_all};
 use futures_util::{FutureExt, try_join};
 use rustls::ClientConfig;
@@ -89,24 +89,33 @@ impl Traffic {
     }
 }
 
+/// What a server's URL looks like, for messages.
+pub const URL_FORM: &str = "postgres://USER:PASSWORD@HOST/DATABASE; at its end, `?sslmode=require` asks for an encrypted \
+                            connection and a valid certificate, and `?sslmode=disable` for neither";
+
+/// Checks a server's URL without connecting.
+///
+/// # Errors
+/// What is wrong with it. The text does not repeat the URL, which may have a password.
+pub fn check_url(url: &str) -> Result<(), String> {
+    parse_url(url).map(drop)
+}
+
+fn parse_url(url: &str) -> Result<Config, String> {
+    let mut config: Config = url.parse().map_err(|error| with_cause(&error))?;
+    match config.get_ssl_mode() {
+        SslMode::Prefer if url.contains("sslmode=") => return Err("`sslmode=prefer` protects nothing".to_owned()),
+        // The library's default would try encryption, and then fail with a server whose certificate nobody can check.
+        SslMode::Prefer => drop(config.ssl_mode(SslMode::Disable)),
+        _ => {}
+    }
+    Ok(config)
+}
+
 impl Postgres {
     /// Reads the URL. Nothing is connected yet.
     pub(super) fn new(url: &str, schema: &'static str, tls: ClientConfig) -> anyhow::Result<Self> {
-        const EXPECTED: &str = "expected postgres://USER:PASSWORD@HOST/DATABASE; at its end, `?sslmode=require` asks for an \
-                                encrypted connection and a valid certificate, and `?sslmode=disable` for neither";
-        // The parser's errors do not repeat the URL, which may have a password.
-        let mut config: Config = url.parse().map_err(|error: Error| {
-            let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-            anyhow::anyhow!("DATABASE_URL: {error}{cause}; {EXPECTED}")
-        })?;
-        match config.get_ssl_mode() {
-            SslMode::Prefer if url.contains("sslmode=") => {
-                bail!("DATABASE_URL: `sslmode=prefer` protects nothing; {EXPECTED}")
-            }
-            // The library's default would try encryption, and then fail with a server whose certificate nobody can check.
-            SslMode::Prefer => drop(config.ssl_mode(SslMode::Disable)),
-            _ => {}
-        }
+        let mut config = parse_url(url).map_err(|why| anyhow!("DATABASE_URL: {why}; expected {URL_FORM}"))?;
         config
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_user_timeout(SILENCE_MAX)
@@ -125,10 +134,17 @@ impl Postgres {
     /// Brings the tables up to date.
     pub(super) fn migrate(&self, tables: Migrations) -> Result<(), MigrationError> {
         let mut connection = self.connect()?;
+        // Some distributed databases have no advisory locks. There, one of two programs that start together fails and tries again.
+        let probe = connection
+            .traffic
+            .wait(connection.client.batch_execute("SELECT pg_try_advisory_xact_lock(0)"));
+        let lock = probe
+            .map(|()| format!("SELECT pg_advisory_xact_lock({MIGRATION_LOCK});"))
+            .unwrap_or_default();
         let mut open = connection.begin(Access::Write);
         // A step may take long, and another program may start at the same time.
         let settings = format!(
-            "SET LOCAL statement_timeout TO 0; SELECT pg_advisory_xact_lock({MIGRATION_LOCK}); CREATE SCHEMA IF NOT EXISTS {}",
+            "SET LOCAL statement_timeout TO 0; {lock} CREATE SCHEMA IF NOT EXISTS {}",
             self.schema
         );
         open.wait(open.client.batch_execute(&settings))?;
@@ -360,9 +376,13 @@ fn row(found: &tokio_postgres::Row) -> Result<Row, DbError> {
         .map(Row)
 }
 
-fn db_error(error: &Error) -> DbError {
+fn with_cause(error: &Error) -> String {
     let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-    let text = format!("{error}{cause}");
+    format!("{error}{cause}")
+}
+
+fn db_error(error: &Error) -> DbError {
+    let text = with_cause(error);
     match error.code() {
         Some(code) => match *code {
             SqlState::UNIQUE_VIOLATION | SqlState::T_R_DEADLOCK_DETECTED | SqlState::T_R_SERIALIZATION_FAILURE => {

@@ -3,6 +3,7 @@
 //! Each service is asked at its published port, which is the same with compose.yml and with `dronedispatch up`. For
 //! ports that containers do not publish, Docker's health checks are used.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http_client::{Credentials, Error};
@@ -235,7 +236,14 @@ impl Probes {
             .filter(|container| container.service == service.name)
             .peekable();
         if containers.peek().is_none() {
-            return if is_up {
+            let is_optional = service.name != KVSTORES[0]
+                && KVSTORES
+                    .iter()
+                    .chain(&["drone", "distributor", "workflow"])
+                    .any(|name| *name == service.name);
+            return if is_optional && self.has_other_machines() {
+                Finding::ok(service.name, "not on this machine")
+            } else if is_up {
                 self.ill(service, format!("port {port}: nobody listens"))
             } else {
                 Finding::ok(service.name, format!("port {port}: free"))
@@ -285,6 +293,19 @@ impl Probes {
             String::new()
         };
         Finding::ill(service.name, found, format!("{start}{}", service.advice))
+    }
+
+    /// Whether the nodes are spread over machines. Each machine then runs only some of the services.
+    fn has_other_machines(&self) -> bool {
+        let nodes = self
+            .cluster
+            .iter()
+            .filter_map(|cluster| cluster["nodes"].as_array())
+            .flatten();
+        let hosts: BTreeSet<_> = nodes
+            .filter_map(|node| Some(node["url"].as_str()?.rsplit_once(':')?.0))
+            .collect();
+        self.containers.is_empty() && hosts.len() > 1
     }
 
     fn is_down(&self, name: &str) -> bool {

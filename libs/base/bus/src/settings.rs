@@ -1,14 +1,26 @@
-//! The login at the broker, if its URL has none.
+//! The broker's settings beside its URL.
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::rabbit::address::split;
 
 /// RabbitMQ's default user, which is also its password.
 const GUEST: &str = "guest";
 
-/// User and password apart from the broker's URL, where `/`, `?`, `#` and `@` would have to be encoded.
+/// How the broker stores work and dead-letter queues.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+pub enum QueueType {
+    /// On one node
+    #[default]
+    Classic,
+    /// On all nodes of a cluster; their names end with `.q`
+    Quorum,
+}
+
+/// User and password stand apart from the broker's URL, where `/`, `?`, `#` and `@` would have to be encoded.
 #[derive(Clone, Default, Args)]
-pub struct Login {
+pub struct BrokerArgs {
     /// RabbitMQ's user, unless the URL names one
     #[arg(long, env = "RABBIT_USER", value_name = "NAME")]
     pub rabbit_user: Option<String>,
@@ -16,20 +28,38 @@ pub struct Login {
     /// RabbitMQ's password as it is, unless the URL has one
     #[arg(long, env = "RABBIT_PASS", value_name = "PASSWORD", hide_env_values = true)]
     pub rabbit_pass: Option<String>,
+
+    /// The type of RabbitMQ's queues, the same for all programs
+    #[arg(
+        long,
+        env = "RABBIT_QUEUES",
+        default_value = "classic",
+        value_enum,
+        value_name = "TYPE"
+    )]
+    pub rabbit_queues: QueueType,
 }
 
-impl std::fmt::Debug for Login {
+impl std::fmt::Debug for BrokerArgs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Login")
+        f.debug_struct("BrokerArgs")
             .field("rabbit_user", &self.rabbit_user)
             .finish_non_exhaustive()
     }
 }
 
-impl Login {
-    /// Adds the user and the password that `url` lacks. `url` is that of the broker or of its management API.
+impl BrokerArgs {
+    /// Adds the user and the password to each of `urls` that lacks them. They are those of brokers, or of a management API.
     #[must_use]
-    pub fn complete(&self, url: &str) -> String {
+    pub fn complete(&self, urls: &str) -> String {
+        split(urls)
+            .into_iter()
+            .map(|url| self.complete_one(url))
+            .collect::<Vec<_>>()
+            .join(",")
+    }
+
+    fn complete_one(&self, url: &str) -> String {
         let Some((scheme, rest)) = url.split_once("://") else {
             return url.to_owned();
         };
@@ -53,14 +83,15 @@ impl Login {
 
 #[cfg(test)]
 mod tests {
-    use super::Login;
+    use super::BrokerArgs;
     use crate::rabbit::address::parse;
 
-    fn login(user: Option<&str>, pass: Option<&str>) -> Login {
+    fn login(user: Option<&str>, pass: Option<&str>) -> BrokerArgs {
         let (rabbit_user, rabbit_pass) = (user.map(str::to_owned), pass.map(str::to_owned));
-        Login {
+        BrokerArgs {
             rabbit_user,
             rabbit_pass,
+            ..BrokerArgs::default()
         }
     }
 

@@ -1,0 +1,118 @@
+//! Removes orders from the KV that ended long ago. Each page takes three steps:
+//!
+//! 1. Store the records in the archive, if there is one.
+//! 2. Count them in [`Removed`], and list them there as `deleting`, with one compare-and-swap.
+//! 3. Delete them by version.
+//!
+//! A sweep begins with step 3 for whatever is listed, so a gateway may die anywhere. A page is read only after that step, so it has no
+//! order that is counted already. If another gateway has counted meanwhile, the swap fails. Each order is thus counted once, without a lock.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use domain::keys::{self, REMOVED_DELIVERIES};
+use domain::removed::Removed;
+use kv_client::{Kv, KvError, OpResult, Swap, Version, op};
+use service::metrics::prometheus_client::metrics::counter::Counter;
+use service::{Heartbeat, Shutdown};
+
+use super::archive::Archive;
+use super::record::Record;
+use crate::clock::Clock;
+
+const SWEEP_EVERY: Duration = Duration::from_secs(10);
+
+pub(crate) struct Sweeper {
+    pub(crate) kv: Kv,
+    pub(crate) archive: Option<Arc<Archive>>,
+    pub(crate) keep_hours: f64,
+    pub(crate) clock: Clock,
+    pub(crate) removed: Counter,
+}
+
+impl Sweeper {
+    /// Sweeps until `shutdown`.
+    pub(crate) async fn run(self, beat: Heartbeat, shutdown: Shutdown) {
+        beat.ok();
+        while let Some(swept) = shutdown.token().run_until_cancelled(self.sweep()).await {
+            match swept {
+                Ok(()) => beat.ok(),
+                Err(error) => beat.failed(format_args!("{error:#}")),
+            }
+            shutdown.sleep(SWEEP_EVERY).await;
+        }
+    }
+
+    /// Removes all orders that are due, unless another gateway is faster.
+    pub(super) async fn sweep(&self) -> anyhow::Result<()> {
+        let due_before = (self.clock)() - self.keep_hours * 3_600.0;
+        let found = self.kv.get::<Removed>(REMOVED_DELIVERIES).await?;
+        let (mut removed, mut version) = found
+            .map(|found| (found.value, Some(found.version)))
+            .unwrap_or_default();
+        self.delete_listed(&mut removed).await?;
+
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            let mut records;
+            (records, next) = Record::page(&self.kv, &after).await?;
+            // Ids are in the order of placing, so no later order is due.
+            next = next.filter(|_| records.last().is_none_or(|last| last.placed_at < due_before));
+            records.retain(|record| record.ended_at.is_some_and(|at| at < due_before));
+            if let Some(archive) = &self.archive {
+                records = archive.store(records).await?;
+            }
+            if records.is_empty() {
+                continue;
+            }
+            records.into_iter().for_each(|record| list(&mut removed, record));
+            removed.sweeping_at = Some((self.clock)());
+            let Swap::Done(written) = self
+                .kv
+                .cas_version(REMOVED_DELIVERIES, version.as_ref(), &removed, None)
+                .await?
+            else {
+                return Ok(());
+            };
+            version = Some(written);
+            self.delete_listed(&mut removed).await?;
+        }
+        if removed.sweeping_at.take().is_some() {
+            self.kv
+                .cas_version(REMOVED_DELIVERIES, version.as_ref(), &removed, None)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_listed(&self, removed: &mut Removed) -> Result<(), KvError> {
+        let listed = std::mem::take(&mut removed.deleting);
+        let ops = listed
+            .iter()
+            .map(|(id, (_, version))| op::delete_version(keys::delivery(id), &Version(version.clone())));
+        for (result, (status, _)) in self
+            .kv
+            .batch(ops.collect(), false)
+            .await?
+            .into_iter()
+            .zip(listed.values())
+        {
+            match result {
+                OpResult::Deleted => drop(self.removed.inc()),
+                // The record was written again. It stays for the next sweep.
+                OpResult::DeleteRefused { version: Some(_) } => removed.add(*status, -1),
+                other => other.check()?,
+            }
+        }
+        Ok(())
+    }
+}
+
+fn list(removed: &mut Removed, record: Record) {
+    removed.add(record.status, 1);
+    removed.last_end = removed.last_end.max(record.ended_at.unwrap_or_default());
+    if record.id > removed.through {
+        removed.through.clone_from(&record.id);
+    }
+    removed.deleting.insert(record.id, (record.status, record.version.0));
+}

@@ -1,0 +1,62 @@
+//! Pages for backups: the values of a scan, with the expiry and the fence that the nodes store beside them.
+
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use kv_api::{ExportItem, ExportPage, Item, MAX_SCAN_LIMIT, ScanAnswer};
+use register::{Key, State};
+
+use crate::answers::{Found, OpError, RegisterAnswer, raw};
+use crate::front::{Front, KeyCommand};
+use crate::scan::{self, ScanRange};
+
+/// Keys whose nodes are asked at a time.
+const PARALLEL_KEYS: usize = 256;
+/// How often a key is read again because it has changed between the two questions.
+const REREADS_MAX: usize = 3;
+
+pub(crate) async fn page(front: &Front, range: ScanRange) -> Result<ExportPage, OpError> {
+    let page = scan::scan(front, range, MAX_SCAN_LIMIT).await?;
+    let ScanAnswer { items, next } =
+        serde_json::from_slice(&page).map_err(|error| OpError::Internal(error.to_string()))?;
+    let items: Vec<_> = stream::iter(items)
+        .map(|item| completed(front, item))
+        .buffered(PARALLEL_KEYS)
+        .try_collect()
+        .await?;
+    Ok(ExportPage {
+        items: items.into_iter().flatten().collect(),
+        next,
+    })
+}
+
+/// The item with its expiry and fence; `None` if it was deleted meanwhile.
+async fn completed(front: &Front, mut item: Item) -> Result<Option<ExportItem>, OpError> {
+    let key = Key::data(&item.key);
+    for rereads in 0..=REREADS_MAX {
+        let copies = front.copies(&key, |node| !front.transport.is_suspected(node)).await;
+        let states = copies.iter().filter_map(|(_, held)| held.state.as_ref());
+        let is_its = |state: &&State| Some(state.version.into()) == item.version;
+        // A key that is written without pause gets the expiry of its next value.
+        let newest = states
+            .clone()
+            .max_by_key(|state| state.version)
+            .filter(|_| rereads == REREADS_MAX);
+        if let Some(state) = states.clone().find(is_its).or(newest) {
+            let fence = states.map(|state| state.fence).max().filter(|fence| *fence > 0);
+            return Ok(Some(ExportItem {
+                key: item.key,
+                value: item.value,
+                expires_at_ms: state.expires_at_ms,
+                fence,
+            }));
+        }
+        match RegisterAnswer::of(front.run(KeyCommand::get(key.clone())).await, &key, &front.ring)?.for_get() {
+            Ok(Found { value, version }) => (item.value, item.version) = (raw(&value)?, Some(version.into())),
+            Err(OpError::NotFound) => return Ok(None),
+            Err(error) => return Err(error),
+        }
+    }
+    Err(OpError::Unknown(format!(
+        "no node of {:?} has answered in time",
+        item.key
+    )))
+}

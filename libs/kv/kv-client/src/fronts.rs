@@ -1,0 +1,144 @@
+//! Which of several kvfronts gets the next call.
+//!
+//! The client stays with one kvfront, because changes of a key are cheapest through the same one. It leaves a kvfront that cannot be
+//! reached, keeps a call waiting, or answers 503. Leaving affects only later calls: a call under way is neither ended nor sent again.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+/// A kvfront that keeps a call waiting this long counts as silent.
+const SILENT_AFTER: Duration = Duration::from_millis(750);
+/// For this long a silent kvfront counts as worse than one that answers 503.
+const AVOID_FOR: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(crate) struct Fronts {
+    /// Without trailing slash.
+    urls: Vec<String>,
+    choice: watch::Sender<Choice>,
+}
+
+#[derive(Debug)]
+struct Choice {
+    current: usize,
+    silent_at: Vec<Option<Instant>>,
+}
+
+impl Fronts {
+    pub(crate) fn new(urls: Vec<String>) -> Self {
+        let choice = watch::Sender::new(Choice {
+            current: 0,
+            silent_at: vec![None; urls.len()],
+        });
+        Self { urls, choice }
+    }
+
+    pub(crate) fn current(&self) -> usize {
+        self.choice.borrow().current
+    }
+
+    /// All kvfronts with their numbers, the current one first.
+    pub(crate) fn in_order(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.urls
+            .iter()
+            .map(String::as_str)
+            .enumerate()
+            .cycle()
+            .skip(self.current())
+            .take(self.urls.len())
+    }
+
+    /// Waits for a call, and leaves its kvfront if that takes long. The call's own timeout would come too late: callers may give up first.
+    pub(crate) async fn waiting_for<T>(&self, front: usize, call: impl Future<Output = T>) -> T {
+        let mut call = std::pin::pin!(call);
+        if self.urls.len() > 1 {
+            match timeout(SILENT_AFTER, &mut call).await {
+                Ok(result) => return result,
+                Err(_) => self.note_silence(front),
+            }
+        }
+        call.await
+    }
+
+    /// Leaves a kvfront that does not answer.
+    pub(crate) fn note_silence(&self, front: usize) {
+        self.choice.send_modify(|choice| {
+            choice.silent_at[front] = Some(Instant::now());
+            self.leave(choice, front, Duration::ZERO);
+        });
+    }
+
+    /// Leaves a kvfront that answers but cannot serve.
+    pub(crate) fn note_refusal(&self, front: usize) {
+        self.choice.send_modify(|choice| self.leave(choice, front, AVOID_FOR));
+    }
+
+    /// Moves on to the next kvfront that has not been silent lately. Without one, `avoid_for` decides about the one that was silent first.
+    fn leave(&self, choice: &mut Choice, front: usize, avoid_for: Duration) {
+        let others = (1..self.urls.len()).map(|step| (front + step) % self.urls.len());
+        let next = others.min_by_key(|&other| choice.silent_at[other].filter(|at| at.elapsed() < AVOID_FOR));
+        // Many calls fail together, and only the first moves the choice.
+        if let Some(next) = next.filter(|_| choice.current == front)
+            && choice.silent_at[next].is_none_or(|at| at.elapsed() >= avoid_for)
+        {
+            tracing::debug!(
+                from = self.urls[front],
+                to = self.urls[next],
+                "changing to another kvfront"
+            );
+            choice.current = next;
+        }
+    }
+
+    /// Waits until calls have left `front` for a silence after `since`.
+    pub(crate) async fn left(&self, front: usize, since: Instant) {
+        let is_left = |choice: &Choice| choice.current != front && choice.silent_at[front] > Some(since);
+        // The sender lives as long as `self`.
+        let _ = self.choice.subscribe().wait_for(is_left).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn fronts(count: usize) -> Fronts {
+        Fronts::new(vec![String::new(); count])
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiting_call_goes_on_while_later_calls_and_watches_leave() {
+        let (fronts, since) = (fronts(2), Instant::now());
+        assert!(fronts.left(0, since).now_or_never().is_none());
+        let slow = async {
+            tokio::time::sleep(2 * SILENT_AFTER).await;
+            fronts.current()
+        };
+        assert_eq!(fronts.waiting_for(0, slow).await, 1);
+        assert!(fronts.left(0, since).now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_does_not_lead_back_to_a_silent_kvfront_at_once() {
+        let fronts = fronts(2);
+        fronts.note_silence(0);
+        fronts.note_refusal(1);
+        assert_eq!(fronts.current(), 1);
+        tokio::time::advance(AVOID_FOR).await;
+        fronts.note_refusal(1);
+        assert_eq!(fronts.current(), 0);
+    }
+
+    #[test]
+    fn calls_that_fail_together_move_the_choice_once() {
+        let fronts = fronts(3);
+        fronts.note_refusal(0);
+        fronts.note_refusal(1);
+        fronts.note_silence(0);
+        assert_eq!(fronts.in_order().map(|(front, _)| front).collect::<Vec<_>>(), [2, 0, 1]);
+    }
+}

@@ -1,0 +1,58 @@
+//! A client with two kvfronts, of which the first fails without refusing connections.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use tokio::net::TcpListener;
+
+use crate::testing::FakeKv;
+use crate::{Kv, Options, WatchEvent, op};
+
+/// A listener for the first kvfront, a healthy second one, and their client.
+async fn two() -> (TcpListener, FakeKv, Kv) {
+    let (first, second) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), FakeKv::start().await);
+    let urls = format!("http://{},{}", first.local_addr().unwrap(), second.url);
+    (
+        first,
+        second,
+        Kv::new(
+            &urls,
+            Options {
+                request_timeout: Duration::from_secs(1),
+                ..Options::default()
+            },
+        )
+        .unwrap(),
+    )
+}
+
+#[tokio::test]
+async fn a_write_to_a_paused_kvfront_stays_unknown_and_the_next_goes_elsewhere() {
+    let (_paused, second, kv) = two().await;
+    assert!(kv.put("first", &1).await.unwrap_err().is_outcome_unknown());
+    kv.put("next", &2).await.unwrap();
+    assert_eq!((second.value("first"), second.value("next")), (None, Some(2.into())));
+}
+
+#[tokio::test]
+async fn a_watch_passes_a_paused_kvfront() {
+    let (_paused, _second, kv) = two().await;
+    assert!(matches!(kv.watch("").next().await, Ok(WatchEvent::Alive)));
+}
+
+#[tokio::test]
+async fn a_kvfront_that_answers_503_is_left_also_within_a_batch() {
+    for answer in [
+        (StatusCode::SERVICE_UNAVAILABLE, "no quorum"),
+        (StatusCode::OK, r#"{"results":[{"status":503}]}"#),
+    ] {
+        let (first, _second, kv) = two().await;
+        tokio::spawn(axum::serve(first, axum::Router::new().fallback(async move || answer)).into_future());
+        let is_written = async || {
+            kv.batch(vec![op::put("k", &1).unwrap()], true)
+                .await
+                .is_ok_and(|results| results[0].is_done())
+        };
+        assert_eq!((is_written().await, is_written().await), (false, true));
+    }
+}
