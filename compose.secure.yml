@@ -12,8 +12,10 @@ services:
   kvstore_b: *secure
   kvstore_c: *secure
   kvfront: *secure
+  kvfront_2: *secure
   gateway: *secure
   lb: *secure
+  lb_2: *secure
   dispatcher: *secure
   drone: *secure
   distributor: *secure

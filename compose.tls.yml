@@ -24,17 +24,19 @@ services:
   kvstore_c:
     volumes: ["${SECRETS_DIR:-./secrets}/certs/kvstore_c:/certs:ro"]
     environment: *tls
-  kvfront:
+  kvfront: &kvfront
     volumes: ["${SECRETS_DIR:-./secrets}/certs/kvfront:/certs:ro"]
     environment: *tls
+  kvfront_2: *kvfront
   gateway:
     volumes: ["${SECRETS_DIR:-./secrets}/certs/gateway:/certs:ro"]
     environment:
       <<: *with_broker
       RABBIT_MANAGEMENT_URL: https://rabbitmq:15672
-  lb:
+  lb: &lb
     volumes: ["${SECRETS_DIR:-./secrets}/certs/lb:/certs:ro"]
     environment: *tls
+  lb_2: *lb
   dispatcher:
     volumes: ["${SECRETS_DIR:-./secrets}/certs/dispatcher:/certs:ro"]
     environment: *with_broker

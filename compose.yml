@@ -60,24 +60,26 @@ x-door: &door
   JWT_AUDIENCE:
   AUDIT_KEEP_DAYS:
 
+x-kv: &kv
+  KV_URL: http://kvfront:9000,http://kvfront_2:9000
+
 # Other machines cannot reach a service without a published port, so it need not warn of being open.
 x-inner-door: &inner_door
-  <<: *door
+  <<: [*door, *kv]
   SECURE: ${SECURE:-0}
-  KV_URL: http://kvfront:9000
 
 x-broker: &broker
   RABBIT_URL: amqp://rabbitmq:5672/%2f
   RABBIT_USER: ${RABBIT_USER:-drone}
   RABBIT_PASS: ${RABBIT_PASS:-drone}
+  RABBIT_QUEUES:
 
 x-kvstore: &kvstore
   <<: *service
   command: ["/usr/local/bin/kvstore"]
   environment: &kvstore_environment
-    <<: [*common, *door]
+    <<: [*common, *door, *kv]
     DB_FILE: /data/kv_store.db
-    KV_URL: http://kvfront:9000
     MAX_CACHE_ITEMS:
     MAX_CACHE_SIZE_BYTES:
     MAX_CLOCK_SKEW_MS:
@@ -143,10 +145,10 @@ services:
     volumes: ["kvstore_c_data:/data"]
     ports: ["${BIND_ADDR:-127.0.0.1}:${KVSTORE_C_PORT:-9003}:9000"]
 
-  kvfront:
+  kvfront: &kvfront
     <<: *service
     command: ["/usr/local/bin/kvfront"]
-    environment:
+    environment: &kvfront_environment
       <<: [*common, *door, *traces]
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${KVFRONT_PORT:-9000}
       BACKENDS: kvstore_a=http://kvstore_a:9000,kvstore_b=http://kvstore_b:9000,kvstore_c=http://kvstore_c:9000
@@ -169,6 +171,13 @@ services:
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "/usr/local/bin/kvfront", "--check-health"]
+  kvfront_2: # the services change to it while the first one fails
+    <<: *kvfront
+    environment:
+      <<: *kvfront_environment
+      PUBLISHED: ""
+      SECURE: ${SECURE:-0}
+    ports: []
 
   gateway: # not published: lb finds every address of this name, `--scale gateway=N` adds some
     <<: *service
@@ -188,24 +197,26 @@ services:
       TIME_SCALE:
       TILE_URL:
       TILE_ATTRIBUTION:
+      ARCHIVE_URL:
+      KEEP_DELIVERED_HOURS:
       LB_STATUS_URL: http://lb:8080
       RABBIT_MANAGEMENT_URL: http://rabbitmq:15672
     depends_on: &kv_and_broker
       kvfront: { condition: service_healthy }
+      kvfront_2: { condition: service_started }
       # Nobody waits for the broker: it only makes things faster, and everything connects once it is there.
       rabbitmq: { condition: service_started }
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "/usr/local/bin/gateway", "--check-health"]
 
-  lb:
+  lb: &lb
     <<: *service
     command: ["/usr/local/bin/lb"]
-    environment:
-      <<: [*common, *door, *traces]
+    environment: &lb_environment
+      <<: [*common, *door, *kv, *traces]
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${LB_PORT:-8080}
       TARGET_URL: http://gateway:8000
-      KV_URL: http://kvfront:9000
       ROUTES: "/api/v1=http://distributor:8300,/api/v1/workflows=http://workflow:8400,/api/v1/workflow-definitions=http://workflow:8400,\
         /api/v1/events=http://workflow:8400,/api/v1/services=http://workflow:8400"
       LB_RESOLVE_TTL_SEC:
@@ -253,6 +264,13 @@ services:
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "/usr/local/bin/lb", "--check-health"]
+  lb_2: # a second entrance: docker compose --profile two-lbs up -d
+    <<: *lb
+    profiles: [two-lbs]
+    environment:
+      <<: *lb_environment
+      PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${LB_2_PORT:-8081}
+    ports: ["${BIND_ADDR:-127.0.0.1}:${LB_2_PORT:-8081}:8080"]
 
   dispatcher:
     <<: *service
@@ -385,6 +403,21 @@ services:
     depends_on:
       lb: { condition: service_healthy }
 
+  # A database for ended orders, when asked for: docs/history.md
+  postgres:
+    <<: *hardened
+    image: ${POSTGRES_IMAGE:-postgres:17}
+    profiles: [history]
+    user: postgres
+    tmpfs: [/tmp, "/var/run/postgresql:mode=1777"]
+    restart: unless-stopped
+    mem_limit: ${POSTGRES_MEMORY:-512m}
+    logging: *logging
+    environment:
+      POSTGRES_USER: drone
+      POSTGRES_PASSWORD: ${POSTGRES_PASS:-drone}
+    volumes: ["postgres_data:/var/lib/postgresql/data"]
+
   # Metrics over time, alerts and a dashboard, when asked for:
   #   docker compose --profile observability up -d        then open http://127.0.0.1:3000
   prometheus:
@@ -441,6 +474,7 @@ services:
 volumes:
   distributor_data:
   workflow_data:
+  postgres_data:
   prometheus_data:
   grafana_data:
   kvstore_a_data:

@@ -9,7 +9,7 @@ scrape_configs:
   - job_name: kvstore
     static_configs: [{ targets: ["kvstore_a:9000", "kvstore_b:9000", "kvstore_c:9000"] }]
   - job_name: kvfront
-    dns_sd_configs: [{ names: [kvfront], type: A, port: 9000, refresh_interval: 10s }]
+    dns_sd_configs: [{ names: [kvfront, kvfront_2], type: A, port: 9000, refresh_interval: 10s }]
   - job_name: gateway
     dns_sd_configs: [{ names: [gateway], type: A, port: 8000, refresh_interval: 10s }]
   - job_name: lb

@@ -1,0 +1,23 @@
+# The simulated fleet. Two at a time would fly every drone twice. Remove it when you have your own drones.
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: drone-sim }
+spec:
+  replicas: 1
+  strategy: { type: Recreate }
+  selector: { matchLabels: { app: drone-sim } }
+  template:
+    metadata: { labels: { app: drone-sim } }
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext: { runAsNonRoot: true, runAsUser: 10001, seccompProfile: { type: RuntimeDefault } }
+      containers:
+        - name: drone-sim
+          image: dronedispatch
+          command: [/usr/local/bin/drone-sim]
+          envFrom: [{ configMapRef: { name: settings } }, { secretRef: { name: secrets } }]
+          ports: [{ containerPort: 8200 }]
+          readinessProbe: { httpGet: { path: /ready, port: 8200 }, periodSeconds: 2 }
+          resources: { requests: { cpu: 100m, memory: 64Mi }, limits: { memory: 512Mi } }
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }

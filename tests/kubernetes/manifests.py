@@ -1,0 +1,80 @@
+"""deploy/kubernetes: valid for the three newest versions, and its pods deliver orders when they run as plain containers."""
+
+import contextlib
+import os
+import pathlib
+import re
+import sys
+
+import kubernetes_validate
+import yaml
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "compose"))
+
+from harness import BUILD_SEC, Checks, build, command, http, wait_for  # noqa: E402
+
+NETWORK = f"ddpods{os.getpid()}"
+IMAGE = "dronedispatch:pods"
+PASSWORD = "for-this-test"
+
+
+def check_schemas(checks, objects):
+    folders = pathlib.Path(kubernetes_validate.__file__).parent.glob("kubernetes-json-schema/v1.*")
+    for minor in sorted({int(re.match(r"v1\.(\d+)", folder.name)[1]) for folder in folders})[-3:]:
+        for one in objects:
+            kubernetes_validate.validate(one, f"1.{minor}", strict=True)
+        checks.check(f"{len(objects)} objects are valid for Kubernetes 1.{minor}", len(objects) > 0)
+
+
+def start_pod(stack, objects, workload, number):
+    """Starts one replica under the names that its Service gives it. Returns the URL of its readiness probe, if it has one."""
+    template, name = workload["spec"]["template"], f"{workload['metadata']['name']}-{number}"
+    [container] = template["spec"]["containers"]
+    settings = {"RABBIT_PASS": PASSWORD, "TIME_SCALE": "100"} | {entry["name"]: entry.get("value", PASSWORD) for entry in container.get("env", [])}
+    flags = [f"--volume={mount['mountPath']}" for mount in container.get("volumeMounts", [])]
+    for one in objects:
+        if one["kind"] == "ConfigMap" and {"configMapRef": {"name": one["metadata"]["name"]}} in container.get("envFrom", []):
+            settings |= one["data"]
+        if one["kind"] == "Service" and one["spec"]["selector"] == template["metadata"]["labels"]:
+            flags += [f"--network-alias={one['metadata']['name']}", f"--network-alias={name}.{workload['spec'].get('serviceName')}"]
+    flags += [f"--env={setting}={value}" for setting, value in settings.items()]
+    if "command" in container:
+        flags += ["--read-only", "--cap-drop=ALL", f"--user={template['spec']['securityContext']['runAsUser']}", IMAGE, *container["command"]]
+    else:
+        flags.append(container["image"])
+    pod = command(["docker", "run", "-d", f"--network={NETWORK}", *flags]).strip()
+    stack.callback(command, ["docker", "rm", "-fv", pod])
+    address = command(["docker", "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", pod]).strip()
+    probe = container["readinessProbe"].get("httpGet")
+    return probe and f"http://{address}:{probe['port']}{probe['path']}"
+
+
+def check_pods(checks, objects):
+    build("target/debug")
+    with contextlib.ExitStack() as stack:
+        command(["docker", "build", "-f", "deploy/Dockerfile", "--target=prebuilt", "-t", IMAGE, "."], BUILD_SEC)
+        stack.callback(command, ["docker", "rmi", IMAGE])
+        command(["docker", "network", "create", NETWORK])
+        stack.callback(command, ["docker", "network", "rm", NETWORK])
+        workloads = [one for one in objects if one["kind"] in ("Deployment", "StatefulSet")]
+        probes = [start_pod(stack, objects, one, number) for one in workloads for number in range(one["spec"]["replicas"])]
+
+        def failing():
+            return [url for url in probes if url and http("GET", url)[0] != 200]
+
+        checks.check(f"{len(probes)} pods run, and their probes pass", wait_for(lambda: not failing(), 60), failing())
+        orders = "/usr/local/bin/ordergen --lb-url http://lb:8080 --rate 2 --total 4 --track --verify"
+        print(command(["docker", "run", "--rm", f"--network={NETWORK}", IMAGE, *orders.split()]))
+
+
+def main():
+    checks = Checks("kubernetes")
+    objects = list(yaml.safe_load_all(command(["kubectl", "kustomize", "deploy/kubernetes"])))
+    check_schemas(checks, objects)
+    check_pods(checks, objects)
+    print(f"{checks.passed} passed, {checks.failed} failed")
+    return 1 if checks.failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
