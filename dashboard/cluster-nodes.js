@@ -18,10 +18,29 @@ export const stateName = (state) => (isWord(`node.${state}`) ? t(`node.${state}`
 /// The state shown for a node: `filling` while it is up but does not vote yet.
 export const shownState = (node) => (node.state === "up" && node.standing !== "voting" ? "filling" : node.state);
 
-const FACTS = ["hints", "queued", "clock", "answer", "share", "generation"];
-
 const sign = (ms) => (Number.isFinite(ms) ? `${ms > 0 ? "+" : ""}${count(ms)} ms` : "–");
 const ago = (ms) => (Number.isFinite(ms) ? t("node.ago", { time: ms < 1000 ? `${count(ms)} ms` : `${count(ms / 1000)} s` }) : t("node.never"));
+
+const mib = (bytes) => (bytes ? `${count(bytes / 2 ** 20)} MiB` : "–");
+
+/// The facts on a card, by engine.
+const FACTS = {
+  kvstore: {
+    hints: (node) => t(node.hints_waiting === 1 ? "node.hint" : "node.hintMany", { count: count(node.hints_waiting) }),
+    queued: (node) => count(node.queued),
+    clock: (node) => sign(node.clock_ahead_ms),
+    answer: (node) => ago(node.last_answer_ms_ago),
+    share: (node, { ring }) => amount((100 * node.home_partitions) / ring.partitions, " %"),
+    generation: (node) => count(node.generation),
+  },
+  etcd: {
+    role: (node) => (node.up ? t(node.leader ? "node.leader" : "node.follower") : "–"),
+    version: (node) => node.version || "–",
+    size: (node) => mib(node.db_bytes),
+    quota: (node) => mib(node.quota_bytes),
+    answer: (node) => ago(node.last_answer_ms_ago),
+  },
+};
 
 export class NodeCards {
   constructor(box, colourOf) {
@@ -29,20 +48,21 @@ export class NodeCards {
     this.cards = new Keyed(box, (node) => this.make(node), (view, node) => this.show(view, node));
   }
 
-  update(nodes, partitions) {
-    this.partitions = partitions;
+  update(nodes, cluster) {
+    this.cluster = cluster;
     this.cards.update(nodes, (node) => node.name);
   }
 
   make(node) {
     const path = svg("path");
     const word = el("span", { class: "state-word" });
-    const facts = Object.fromEntries(FACTS.map((id) => [id, el("dd", { "data-fact": id })]));
+    const ids = Object.keys(FACTS[this.cluster.engine]);
+    const facts = Object.fromEntries(ids.map((id) => [id, el("dd", { "data-fact": id })]));
     const error = el("p", { class: "node-error" });
     const root = el("article", { class: "node-card", "data-testid": "node-card", "data-node": node.name },
-      el("header", {}, el("h3", {}, dot(this.colourOf(node.name)), node.name),
+      el("header", {}, el("h3", {}, this.cluster.ring ? dot(this.colourOf(node.name)) : "", node.name),
         el("p", { class: "node-state" }, svg("svg", { viewBox: "0 0 16 16", "aria-hidden": "true" }, path), word)),
-      el("dl", {}, ...FACTS.map((id) => el("div", {}, facts[id], el("dt", { "data-i18n": `node.${id}` }, t(`node.${id}`))))),
+      el("dl", {}, ...ids.map((id) => el("div", {}, facts[id], el("dt", { "data-i18n": `node.${id}` }, t(`node.${id}`))))),
       error);
     return { root, path, word, facts, error };
   }
@@ -54,12 +74,7 @@ export class NodeCards {
     setAttribute(root, "data-hints", node.hints_waiting ?? 0);
     setAttribute(path, "d", SHAPES[node.shown] ?? SHAPES.suspected);
     setText(word, stateName(node.shown));
-    setText(facts.hints, t(node.hints_waiting === 1 ? "node.hint" : "node.hintMany", { count: count(node.hints_waiting) }));
-    setText(facts.queued, count(node.queued));
-    setText(facts.clock, sign(node.clock_ahead_ms));
-    setText(facts.answer, ago(node.last_answer_ms_ago));
-    setText(facts.share, amount((100 * node.home_partitions) / this.partitions, " %"));
-    setText(facts.generation, count(node.generation));
+    for (const [id, text] of Object.entries(FACTS[this.cluster.engine])) setText(facts[id], text(node, this.cluster));
     setText(error, node.shown === "up" ? "" : node.error ?? "");
   }
 }

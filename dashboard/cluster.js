@@ -10,7 +10,7 @@ import { NodeCards, shownState } from "/dashboard/cluster-nodes.js";
 import { RingDrawing } from "/dashboard/cluster-ring.js";
 import { Journey } from "/dashboard/cluster-journey.js";
 import { byId, fillTable, setAttribute, setText } from "/dashboard/dom.js";
-import { count, rate } from "/dashboard/format.js";
+import { amount, count, rate } from "/dashboard/format.js";
 import { onLanguage, t, translate } from "/dashboard/i18n.js";
 import { request } from "/dashboard/request.js";
 
@@ -61,14 +61,25 @@ const lbRates = new Rates();
 let epoch = null;
 let failures = 0;
 
+/// Shows the parts of the view that this engine has.
+function showEngine({ engine, nodes, alarms = [] }) {
+  setAttribute(view, "data-engine", engine);
+  for (const part of view.querySelectorAll("[data-only]")) part.hidden = part.dataset.only !== engine;
+  setText(byId("nodes-note"), t("nodes.note", { engine }));
+  const shares = nodes.filter((node) => node.quota_bytes).map((node) => (100 * node.db_bytes) / node.quota_bytes);
+  setText(byId("cluster-quota"), shares.length ? amount(Math.max(...shares), " %") : "–");
+  setText(byId("cluster-alarms"), alarms.join(", ") || t("cluster.noAlarm"));
+}
+
 function showKv({ says, error }, at) {
   setText(byId("cluster-error"), error ? t("cluster.silentKv", { why: error }) : "");
   setAttribute(view, "data-kv", error ? "away" : says.status);
   if (!says) return;
   const nodes = says.nodes.map((node) => ({ ...node, shown: shownState(node) }));
   kvRates.add(at, says.incarnation, says.counters);
-  cards.update(nodes, says.ring.partitions);
-  ring.showNodes(nodes);
+  showEngine(says);
+  cards.update(nodes, says);
+  if (says.ring) ring.showNodes(nodes);
   const clocks = nodes.filter((node) => node.state === "up").map((node) => Math.abs(node.clock_ahead_ms ?? 0));
   setText(byId("cluster-up"), `${nodes.filter((node) => node.shown === "up").length}/${nodes.length}`);
   setText(byId("cluster-hints"), count(says.hints_waiting));
@@ -109,7 +120,7 @@ function showRabbit({ says, error }) {
 async function look() {
   const status = await request("/cluster");
   const at = performance.now();
-  if (status.kv.says && status.kv.says.epoch !== epoch) {
+  if (status.kv.says?.ring && status.kv.says.epoch !== epoch) {
     ring.setRing(await request("/cluster/ring"));
     epoch = status.kv.says.epoch;
   }

@@ -7,6 +7,7 @@ addWords({
   "trouble.gateway": ["No gateway answers. What you see here is old.", "Nessun gateway risponde. Ciò che vedi qui è vecchio."],
   "trouble.kv": ["Orders are refused: the KV does not answer.", "Gli ordini sono rifiutati: il KV non risponde."],
   "trouble.quorum": ["Orders are refused: only {up} of {all} KV nodes answer.", "Gli ordini sono rifiutati: rispondono solo {up} nodi KV su {all}."],
+  "trouble.alarm": ["Orders are refused: etcd has raised the alarm {alarm}.", "Gli ordini sono rifiutati: etcd ha dato l’allarme {alarm}."],
   "trouble.dispatch": ["Nobody dispatches: orders wait until a dispatcher runs.", "Nessuno assegna: gli ordini attendono che parta un dispatcher."],
   "trouble.promise": ["Promise broken: {what}", "Promessa non mantenuta: {what}"],
 });
@@ -34,7 +35,9 @@ export class Trouble {
   note({ has_quorum: hasQuorum, cluster, dispatching }) {
     const nodes = cluster?.nodes ?? [];
     const refused = () => (nodes.length ? t("trouble.quorum", { up: nodes.filter((node) => node.up).length, all: nodes.length }) : t("trouble.kv"));
-    this.set("kv", hasQuorum === false ? refused : null);
+    const alarm = cluster?.alarms?.join(", ");
+    if (alarm) this.set("kv", () => t("trouble.alarm", { alarm }));
+    else this.set("kv", hasQuorum === false ? refused : null);
     this.set("dispatch", dispatching === false ? () => t("trouble.dispatch") : null);
   }
 

@@ -86,6 +86,10 @@ pub struct UpArgs {
     #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
     pub data_dir: PathBuf,
 
+    /// An etcd to use instead of three kvstores, etcd://a:2379,b:2379,c:2379. The variable BACKENDS counts too if it names one
+    #[arg(long, value_parser = etcd, value_name = "URL")]
+    pub backends: Option<String>,
+
     /// Run only the key-value store, for example to restore a backup
     #[arg(long)]
     pub kv_only: bool,
@@ -134,6 +138,26 @@ pub struct UpArgs {
     /// How log lines look
     #[arg(long, env = "LOG_FORMAT", default_value = "text", value_enum, value_name = "FORMAT")]
     pub log_format: LogFormat,
+}
+
+impl UpArgs {
+    /// The etcd to use, if any. A `BACKENDS` with kvstores is meant for a kvfront on its own.
+    #[must_use]
+    pub fn etcd(&self) -> Option<String> {
+        self.backends
+            .clone()
+            .or_else(|| etcd(&std::env::var("BACKENDS").ok()?).ok())
+    }
+}
+
+fn etcd(text: &str) -> Result<String, String> {
+    match text.trim().split_once("://") {
+        Some(("etcd" | "etcds", _)) => Ok(text.to_owned()),
+        _ => Err(
+            "etcd://host:port,host:port or etcds://… is expected; without this flag the process runs its own kvstores"
+                .to_owned(),
+        ),
+    }
 }
 
 /// Most gateways in one process. More would reach the load balancer's port.

@@ -112,7 +112,10 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
     let _lock = lock_data_dir(&args.data_dir)?;
     let args = &security::with_secret(args)?;
     args.door.warn_if_open(args.bind);
-    let listeners = Listeners::open(args.bind, args.port_base, args.gateways).await?;
+    let mut listeners = Listeners::open(args.bind, args.port_base, args.gateways).await?;
+    if args.etcd().is_some() {
+        listeners.kvstores.clear();
+    }
     let (lb_url, kv_url) = (url(&listeners.rest.lb)?, url(&listeners.kvfront)?);
     let stats_url = format!(
         "{}/stats",
@@ -291,7 +294,9 @@ fn start_kv(
     // The names keep each key on its nodes, even if the ports change between starts.
     let named = |(name, store)| url(store).map(|url| format!("{name}={url}"));
     let backends = KVSTORES.into_iter().zip(&stores).map(named);
-    let backends = backends.collect::<Result<Vec<_>, _>>()?.join(",");
+    let backends = args
+        .etcd()
+        .unwrap_or(backends.collect::<Result<Vec<_>, _>>()?.join(","));
     let mut nodes = Layer::new();
     for (name, listener) in KVSTORES.into_iter().zip(stores) {
         let db_file = args.data_dir.join(name).with_extension("db");
@@ -643,12 +648,14 @@ fn print_addresses(args: &UpArgs, lb_url: &str, kv_url: &str, store_urls: &[Stri
     status::say(&format!("  API        {lb_url}/deliveries"));
     status::say(&format!(
         "  KV         {kv_url}/kv/zones_config   (nodes: {})",
-        store_urls.join(" ")
+        args.etcd().unwrap_or_else(|| store_urls.join(" "))
     ));
-    status::say(&format!(
-        "  data       {}   (delete it to start anew)",
-        args.data_dir.display()
-    ));
+    let what = if args.etcd().is_some() {
+        "webhooks and workflows; all else is in etcd"
+    } else {
+        "delete it to start anew"
+    };
+    status::say(&format!("  data       {}   ({what})", args.data_dir.display()));
     if args.chaos {
         let who = if args.door.security.is_on() {
             "operators"

@@ -28,7 +28,11 @@ pub(crate) struct Quorum(Coalesced<bool>);
 #[derive(Deserialize)]
 struct Cluster {
     quorum: usize,
-    ring: Ring,
+    /// etcd has none: every member holds every key.
+    ring: Option<Ring>,
+    /// While etcd has one, it takes no writes.
+    #[serde(default)]
+    alarms: Vec<String>,
     nodes: Vec<Node>,
 }
 
@@ -73,7 +77,8 @@ impl Cluster {
     fn has_quorum(&self) -> bool {
         let is_away = |node: &&Node| !node.up && node.last_answer_ms_ago.is_none_or(|ms| ms >= SILENT_AFTER_MS);
         let away = self.nodes.iter().filter(is_away).count();
-        !self.nodes.is_empty() && away + self.quorum <= self.ring.list
+        let list = self.ring.as_ref().map_or(self.nodes.len(), |ring| ring.list);
+        !self.nodes.is_empty() && self.alarms.is_empty() && away + self.quorum <= list
     }
 }
 

@@ -57,6 +57,9 @@ pub enum OpError {
         /// What happened last.
         reason: String,
     },
+    /// Enough members of etcd answer, but they do not take it.
+    #[error("{0}; nothing was changed")]
+    Refused(String),
     /// It may or may not have taken effect.
     #[error("the outcome is not known, it may or may not take effect: {0}")]
     Unknown(String),
@@ -125,6 +128,13 @@ pub(crate) struct RegisterAnswer {
 impl RegisterAnswer {
     /// The answer of an operation on `key`; an error when it has none.
     pub(crate) fn of(outcome: Outcome, key: &Key, ring: &Ring) -> Result<Self, OpError> {
+        Self::named(outcome, |rank| {
+            ring.preference(key).names.get(rank).map(ToString::to_string)
+        })
+    }
+
+    /// The same, with another way to name the replicas that were silent.
+    pub(crate) fn named(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
         match outcome {
             Outcome::Answered { answer, copies } => Ok(Self { answer, copies }),
             Outcome::Unavailable {
@@ -133,17 +143,13 @@ impl RegisterAnswer {
                 of,
                 silent,
                 reason,
-            } => {
-                let names = &ring.preference(key).names;
-                let silent = silent.into_iter().filter_map(|rank| names.get(rank));
-                Err(OpError::Unavailable {
-                    answered,
-                    needed,
-                    of,
-                    silent: silent.map(ToString::to_string).collect(),
-                    reason,
-                })
-            }
+            } => Err(OpError::Unavailable {
+                answered,
+                needed,
+                of,
+                silent: silent.into_iter().filter_map(name_of).collect(),
+                reason,
+            }),
             Outcome::Unknown { reason } => Err(OpError::Unknown(reason)),
             Outcome::Corrupt { ballot } => Err(OpError::Corrupt(ballot)),
         }

@@ -10,6 +10,7 @@ use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, positive, switch};
 use service::traces::TraceArgs;
 
+use crate::on_etcd::EtcdArgs;
 use crate::ring::{Backend, Ring, RingError};
 
 /// The largest `MAX_VALUE_BYTES`: a batch or page with a few such values still fits every limit on the way.
@@ -61,7 +62,7 @@ pub struct Config {
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:9000", value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// The kvstores, comma-separated: URLs like http://kvstore_a:9000, or NAME=URL for one that may move; the same names in every kvfront, in any order
+    /// The kvstores, comma-separated: URLs like http://kvstore_a:9000, or NAME=URL for one that may move; the same names in every kvfront, in any order. Or an etcd: etcd://a:2379,b:2379,c:2379
     #[arg(long, env = "BACKENDS", value_name = "NODES")]
     pub backends: String,
 
@@ -114,6 +115,10 @@ pub struct Config {
     /// Operations under way at once, each key of a batch counted, a scan as 128; more are answered with 503 and Retry-After
     #[arg(long, env = "MAX_CONCURRENT_OPS", default_value = "4096", value_name = "OPERATIONS", value_parser = at_least_one)]
     pub max_concurrent_ops: usize,
+
+    /// How to get into etcd.
+    #[command(flatten)]
+    pub etcd: EtcdArgs,
 }
 
 impl Config {
@@ -200,6 +205,9 @@ impl Program for Config {
         if self.max_value_bytes > MAX_VALUE_BYTES_MAX {
             let takes = format!("bytes from 1 to {MAX_VALUE_BYTES_MAX}");
             return Err(SettingError::new("MAX_VALUE_BYTES", self.max_value_bytes, takes));
+        }
+        if self.etcd.target(&self.backends)?.is_some() {
+            return Ok(());
         }
         match self.ring() {
             Ok(_) => Ok(()),

@@ -13,9 +13,11 @@ use register::message::Held;
 use register::proposer::turns::{Change, goes_together};
 use register::proposer::{Consistency, Event, Limits, Members, Operation, Outcome, Retry};
 use register::{Key, Reply, Request, RequestId};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
+pub use crate::admission::NotStarted;
+use crate::admission::Slots;
 use crate::clocks::Clocks;
 use crate::driver::{Driver, Running};
 use crate::metrics::{FrontMetrics, OpKind};
@@ -36,23 +38,9 @@ pub struct Front {
     pub metrics: Arc<FrontMetrics>,
     limits: Limits,
     read_repair: bool,
-    slots: Arc<Semaphore>,
-    slots_max: usize,
+    slots: Slots,
     serving: AtomicBool,
     turns: Arc<Turns>,
-}
-
-/// Why an operation was not even started: nothing was changed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotStarted {
-    /// The clocks of too few nodes are known.
-    #[error("starting: waiting for the clocks of a quorum of nodes; not yet heard of: {0}")]
-    Learning(String),
-    /// Too much is under way.
-    #[error(
-        "too many operations are under way (at most {0}, MAX_CONCURRENT_OPS); nothing was changed, try again shortly"
-    )]
-    Busy(usize),
 }
 
 /// A change as its client named it, so that sending it again does not make it again.
@@ -119,8 +107,6 @@ impl Front {
         max_concurrent_ops: usize,
     ) -> Self {
         let clocks = Arc::clone(transport.clocks());
-        let slots_max = max_concurrent_ops.min(Semaphore::MAX_PERMITS);
-        let slots = Arc::new(Semaphore::new(slots_max));
         Self {
             ring,
             transport,
@@ -128,8 +114,7 @@ impl Front {
             metrics,
             limits,
             read_repair,
-            slots,
-            slots_max,
+            slots: Slots::new(max_concurrent_ops),
             serving: AtomicBool::new(false),
             turns: Arc::default(),
         }
@@ -173,10 +158,7 @@ impl Front {
     /// # Errors
     /// [`NotStarted`]: too busy, or the clocks could not be learnt in time.
     pub async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
-        let wanted = u32::try_from(self.slots_for(operations)).unwrap_or(u32::MAX);
-        let room = Arc::clone(&self.slots)
-            .try_acquire_many_owned(wanted)
-            .map_err(|_| NotStarted::Busy(self.slots_max))?;
+        let room = self.slots.take(operations)?;
         if !self.is_learnt() {
             // Boxed: it happens at the start only, and every operation's future would be larger for it.
             Box::pin(self.learn()).await?;
@@ -202,15 +184,7 @@ impl Front {
     /// # Errors
     /// [`NotStarted::Busy`].
     pub fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
-        if self.slots.available_permits() < self.slots_for(operations) {
-            return Err(NotStarted::Busy(self.slots_max));
-        }
-        Ok(())
-    }
-
-    /// The slots that so many operations at once take.
-    fn slots_for(&self, operations: usize) -> usize {
-        operations.min((self.slots_max / 2).max(1))
+        self.slots.check(operations)
     }
 
     /// Runs one command to its end. Changes of one key take [`Turns`].
@@ -221,7 +195,7 @@ impl Front {
             consistency,
             request,
         } = command;
-        let (kind, retry) = (OpKind::from(&command), self.retry(request));
+        let (kind, retry) = (OpKind::from(&command), retry_of(request, &self.clocks));
         if self.is_clock_refused(&key, consistency) {
             return self.not_started(&key, retry, CLOCK_REFUSED.to_owned());
         }
@@ -293,7 +267,7 @@ impl Front {
 
     /// Starts a command, unless it has to wait for its turn.
     fn start(&self, command: KeyCommand) -> Started {
-        let retry = self.retry(command.request);
+        let retry = retry_of(command.request, &self.clocks);
         let turn = if command.command == Command::Get {
             None
         } else {
@@ -331,21 +305,6 @@ impl Front {
             started: Instant::now(),
             trouble: None,
         })
-    }
-
-    fn retry(&self, request: Option<ClientRequest>) -> Retry {
-        match request {
-            // Zero is no request's id. It is drawn once in 2^64; 1 stands in for it.
-            None => Retry::Never(RequestId(rand::random::<u64>().max(1))),
-            Some(ClientRequest {
-                id,
-                first_attempt_unix_ms: None,
-            }) => Retry::First(id),
-            Some(ClientRequest {
-                id,
-                first_attempt_unix_ms: Some(first_unix_ms),
-            }) => Retry::repeated(id, first_unix_ms, self.clocks.max_skew_ms()),
-        }
     }
 
     /// Whether the clocks of too many nodes of the key's list are too far from this one's, so that their messages fail. Trying until the
@@ -446,5 +405,21 @@ impl Front {
                 reason: "the operation got lost".to_owned(),
             },
         }
+    }
+}
+
+/// The name of an operation: its client's, or a random one.
+pub(crate) fn retry_of(request: Option<ClientRequest>, clocks: &Clocks) -> Retry {
+    match request {
+        // Zero is no request's id. It is drawn once in 2^64; 1 stands in for it.
+        None => Retry::Never(RequestId(rand::random::<u64>().max(1))),
+        Some(ClientRequest {
+            id,
+            first_attempt_unix_ms: None,
+        }) => Retry::First(id),
+        Some(ClientRequest {
+            id,
+            first_attempt_unix_ms: Some(first_unix_ms),
+        }) => Retry::repeated(id, first_unix_ms, clocks.max_skew_ms()),
     }
 }

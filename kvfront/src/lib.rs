@@ -7,20 +7,25 @@
 //!
 //! - `api`: HTTP routes, which `openapi` describes. [`ops`]: calls checked and made commands of the register; `scan`, `export` and `watch`:
 //!   what their names say. [`answers`]: what the register answered, as an answer or error of the API.
-//! - [`front`]: admission, and `turns` at a key; `driver`: runs an operation to its end.
+//! - `engine`: our own nodes, as below, or `on_etcd`, where `cells` runs the operations.
+//! - [`front`]: `admission`, and `turns` at a key; `driver`: runs an operation to its end.
 //! - [`ring`]: key → preference list. [`clocks`]: the hybrid clock.
 //! - [`transport`]: messages to the nodes, batched, each answered exactly once, never sent twice; node health.
 //!
 //! Beside the calls, `upkeep` has the background workers. [`config`]: the settings. [`metrics`]: what is counted.
 
+mod admission;
 pub mod answers;
 mod api;
+mod cells;
 pub mod clocks;
 pub mod config;
 mod driver;
+mod engine;
 mod export;
 pub mod front;
 pub mod metrics;
+mod on_etcd;
 mod openapi;
 pub mod ops;
 pub mod ring;
@@ -33,8 +38,6 @@ mod watch;
 use std::sync::Arc;
 
 use access::{Access, KeySource};
-use register::proposer::Limits;
-use service::clock::system_clock;
 use service::http::serve;
 use service::metrics::Metrics;
 use service::program::Program;
@@ -42,13 +45,10 @@ use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
 pub use config::Config;
+pub use on_etcd::EtcdArgs;
 
-use crate::clocks::Clocks;
-use crate::front::Front;
-use crate::metrics::FrontMetrics;
+use crate::engine::Engine;
 use crate::ops::Ops;
-use crate::transport::Transport;
-use crate::upkeep::Upkeep;
 
 /// Serves until `shutdown`. Operations under way then are answered within the server's grace.
 ///
@@ -60,42 +60,17 @@ pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running
 
 async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -> anyhow::Result<()> {
     config.validate()?;
-    let ring = config.ring()?;
     let access = Access::new(Config::NAME, &config.door, KeySource::Itself(listener.local_addr()?))?;
     let metrics = Metrics::new(Config::NAME);
-    let front_metrics = Arc::new(FrontMetrics::new(&metrics));
-    let limits = Limits::default();
-    let clocks = Arc::new(Clocks::new(config.max_clock_skew_ms, limits, system_clock()));
-    let transport = Transport::start_with(
-        ring.backends(),
-        ring.epoch(),
-        clocks,
-        &front_metrics,
-        access.credentials(),
-    );
-    let front = Arc::new(Front::new(
-        ring,
-        Arc::clone(&transport),
-        front_metrics,
-        limits,
-        config.read_repair,
-        config.max_concurrent_ops,
-    ));
-
     let tasks = Tasks::new(shutdown.child());
     let tracer = config.traces.start(Config::NAME, &metrics, &tasks)?;
-    let upkeep = Arc::new(Upkeep::start(&front, &config, &tasks));
-
-    let ops = Ops {
-        front,
+    let ops = Arc::new(Ops {
+        engine: Engine::start(&config, access.credentials(), &metrics, &tasks)?,
         default_consistency: config.default_consistency.into(),
         max_value_bytes: config.max_value_bytes,
-    };
+    });
     let routes = api::routes(
-        api::Api {
-            ops: Arc::new(ops),
-            upkeep,
-        },
+        api::Api { ops: Arc::clone(&ops) },
         tasks.clone(),
         metrics,
         tracer,
@@ -104,6 +79,6 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
     access.start(&tasks);
     serve(listener, move |_| routes.clone(), access.limits(), shutdown).await;
     tasks.stop().await;
-    transport.stop().await;
+    ops.engine.stop().await;
     Ok(())
 }

@@ -11,13 +11,13 @@ use register::proposer::{Consistency, Outcome};
 use register::{Ballot, Key};
 
 use crate::answers::{Found, OpAnswer, OpError, RegisterAnswer};
-use crate::front::{ClientRequest, Front, KeyCommand};
+use crate::engine::Engine;
+use crate::front::{ClientRequest, KeyCommand};
 
-/// What an operation needs besides [`Front`].
+/// What an operation needs besides its engine.
 #[derive(Debug)]
 pub struct Ops {
-    /// The operations' machinery.
-    pub front: Arc<Front>,
+    pub(crate) engine: Engine,
     /// For gets and puts that do not say.
     pub default_consistency: Consistency,
     /// Largest value, in bytes of JSON text.
@@ -68,7 +68,7 @@ impl Ops {
         let key = data_key(key)?;
         let put = self.put_command(value, ttl_sec, fence)?;
         let put = command(key, put, self.consistency(consistency), attempt);
-        self.run(put).await?.for_put(self.front.ring.rf())
+        self.run(put).await?.for_put(self.engine.rf())
     }
 
     /// Changes a value only from an expected one. `version: Some(None)` expects the key to be absent; without `version`, `old` counts,
@@ -169,8 +169,7 @@ impl Ops {
     /// # Errors
     /// Those of its own call.
     pub fn answer_in_batch(&self, op: &BatchOp, key: &Key, outcome: Outcome) -> Result<OpAnswer, OpError> {
-        let ring = &self.front.ring;
-        RegisterAnswer::of(outcome, key, ring)?.for_op(op, ring.rf())
+        self.engine.answer(outcome, key)?.for_op(op, self.engine.rf())
     }
 
     /// Runs one operation of a batch by itself.
@@ -180,7 +179,7 @@ impl Ops {
     pub async fn run_in_batch(&self, op: &BatchOp, attempt: Option<Attempt>) -> Result<OpAnswer, OpError> {
         let command = self.command_in_batch(op, attempt)?;
         let key = command.key.clone();
-        let outcome = self.front.run(command).await;
+        let outcome = self.engine.run(command).await;
         self.answer_in_batch(op, &key, outcome)
     }
 
@@ -214,7 +213,7 @@ impl Ops {
         let name: RequestName = name
             .parse()
             .map_err(|e: kv_api::ParseRequestNameError| wrong(e.to_string()))?;
-        let clocks = &self.front.clocks;
+        let clocks = self.engine.clocks();
         let (now_ms, max_ms) = (clocks.now_unix_ms(), clocks.max_skew_ms());
         let ahead_ms = name.first_attempt_unix_ms().saturating_sub(now_ms);
         if ahead_ms > max_ms {
@@ -227,8 +226,8 @@ impl Ops {
 
     async fn run(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
         let key = command.key.clone();
-        let outcome = self.front.run(command).await;
-        RegisterAnswer::of(outcome, &key, &self.front.ring)
+        let outcome = self.engine.run(command).await;
+        self.engine.answer(outcome, &key)
     }
 
     fn put_command(&self, value: &str, ttl_sec: Option<f64>, fence: Option<u64>) -> Result<Command, OpError> {

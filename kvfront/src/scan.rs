@@ -30,13 +30,13 @@ use crate::transport::{ScanPage, why_not_voting};
 /// Doubtful keys that are read at a time.
 pub(crate) const PARALLEL_READS: usize = 32;
 /// Ranges one call goes through before it answers with fewer items than asked for, and a `next` (a desert of deleted keys).
-const ROUNDS_MAX: usize = 16;
+pub(crate) const ROUNDS_MAX: usize = 16;
 /// Times a range is asked again because a floor rose, or because a node that was to tell values did not answer.
 const PAGE_ROUNDS_MAX: usize = 4;
 /// Bytes of values after which a page of items ends early, with a `next`.
-const ANSWER_MAX_BYTES: usize = 8 << 20;
+pub(crate) const ANSWER_MAX_BYTES: usize = 8 << 20;
 /// Records a node is asked for beyond its share, for tombstones and copies among them.
-const PAGE_MARGIN: usize = 16;
+pub(crate) const PAGE_MARGIN: usize = 16;
 /// How many standard deviations beyond its share: keys are spread by their hashes.
 const PAGE_DEVIATIONS: usize = 3;
 /// Bytes of an item besides its key and value.
@@ -93,7 +93,7 @@ pub(crate) async fn scan(front: &Front, mut range: ScanRange, limit: usize) -> R
 }
 
 /// The answer as it is being written.
-struct Items {
+pub(crate) struct Items {
     out: Vec<u8>,
     limit: usize,
     count: usize,
@@ -101,7 +101,7 @@ struct Items {
 }
 
 impl Items {
-    fn new(limit: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         Self {
             out: b"{\"items\":[".to_vec(),
             limit,
@@ -110,7 +110,7 @@ impl Items {
         }
     }
 
-    fn add(&mut self, name: &str, value: &str, version: Ballot) {
+    pub(crate) fn add(&mut self, name: &str, value: &str, version: Ballot) {
         if self.count > 0 {
             self.out.push(b',');
         } else {
@@ -124,11 +124,11 @@ impl Items {
         self.value_bytes += value.len();
     }
 
-    fn are_enough(&self) -> bool {
+    pub(crate) fn are_enough(&self) -> bool {
         self.count >= self.limit || self.value_bytes >= ANSWER_MAX_BYTES
     }
 
-    fn end(mut self, next: Option<&str>) -> Vec<u8> {
+    pub(crate) fn end(mut self, next: Option<&str>) -> Vec<u8> {
         self.out.extend_from_slice(b"],\"next\":");
         match next {
             Some(next) => write_json_text(&mut self.out, next),

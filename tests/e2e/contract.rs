@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::process::wait_until;
-use crate::system::{Options, System, body, id_of, order, send, turn};
+use crate::system::{KvCluster, Options, System, body, etcd, id_of, order, send, turn};
 
 #[tokio::test]
 async fn bad_input_is_refused_by_name_and_nothing_is_lost() {
@@ -97,7 +97,13 @@ async fn an_order_farther_than_any_drone_can_fly_fails_with_its_reason() {
 #[tokio::test]
 async fn the_kv_refuses_by_name() {
     let _turn = turn().await;
-    let kv = crate::system::KvCluster::start().await;
+    refuses_by_name(&KvCluster::start().await).await;
+    if let Some(etcd) = etcd() {
+        refuses_by_name(&KvCluster::start_with(&[("BACKENDS", &etcd.backends())]).await).await;
+    }
+}
+
+async fn refuses_by_name(kv: &KvCluster) {
     let refuse = async |request: reqwest::RequestBuilder, status: u16, names: &str| {
         let answer = send(request).await;
         let got = answer.status().as_u16();

@@ -8,6 +8,8 @@
 //! - `shards`: several drone-sims share a fleet.
 //! - `synced`: a write is on two disks before it is acknowledged, and survives failing syncs.
 //! - `released`: data folders of released versions.
+//! - `backup`: taken under load, and restored. `history`: ended orders go to PostgreSQL while gateways die.
+//! - `on_etcd`: the whole system, TLS and clocks with etcd as the engine.
 //! - `no_fly`: no drone flies over a no-fly zone.
 //! - `twice`: every order is sent twice while programs die.
 //! - `traces`: each order has a single trace.
@@ -16,12 +18,15 @@
 //! - `overload`: far more requests at once than a kvfront accepts.
 //! - `register`: the KV alone. A checker verifies every answer while one node after the other has a fault.
 
+mod backup;
 mod contract;
 mod examples;
 mod faults;
 mod fleet;
+mod history;
 mod kv;
 mod no_fly;
+mod on_etcd;
 mod one_command;
 mod orders;
 mod overload;

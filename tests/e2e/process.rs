@@ -32,6 +32,18 @@ pub(crate) fn program(name: &str) -> PathBuf {
     path
 }
 
+/// Runs a command of `dronedispatch`. Returns all that it has printed, as an error if it has failed.
+pub(crate) async fn dronedispatch(words: &[&str]) -> Result<String, String> {
+    let output = tokio::process::Command::new(program("dronedispatch"))
+        .args(words)
+        .kill_on_drop(true)
+        .output()
+        .await
+        .expect("it runs");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
 /// A program that runs or has been killed. Dropping it kills the process.
 #[derive(Debug)]
 pub(crate) struct Process {

@@ -45,6 +45,13 @@ pub(crate) async fn broker() -> Option<Broker> {
     Some(started.expect("no panic").expect("a broker"))
 }
 
+/// Starts three members of etcd. None if it is not installed, which is a failure in CI.
+pub(crate) fn etcd() -> Option<etcd::testing::Etcd> {
+    let mut etcd = etcd::testing::Etcd::new(3)?;
+    etcd.start(&[]);
+    Some(etcd)
+}
+
 /// A client that gives up after the time a user would wait.
 pub(crate) fn client() -> Client {
     Client::builder()
@@ -68,10 +75,12 @@ impl KvCluster {
         Self::start_with(&[]).await
     }
 
-    /// Like [`Self::start`], with more settings for kvfront.
+    /// Like [`Self::start`], with more settings for kvfront. With `BACKENDS` among them, no kvstore is started.
     pub(crate) async fn start_with(front_settings: &[(&str, &str)]) -> Self {
         let dir = tempfile::tempdir().expect("a temporary folder");
+        let has_backends = front_settings.iter().any(|(name, _)| *name == "BACKENDS");
         let stores: Vec<_> = (0..3)
+            .filter(|_| !has_backends)
             .map(|i| {
                 let file = dir.path().join(format!("{i}.db"));
                 Process::server("kvstore", &[("DB_FILE", file.to_str().expect("UTF-8"))])
@@ -90,6 +99,10 @@ impl KvCluster {
         };
         cluster.ready().await;
         cluster
+    }
+
+    pub(crate) fn client(&self) -> kv_client::Kv {
+        kv_client::Kv::new(&self.front.url(), kv_client::Options::default()).expect("a URL")
     }
 
     /// Waits until kvfront has a quorum.

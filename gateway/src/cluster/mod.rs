@@ -204,8 +204,12 @@ async fn status(State(Shared { view, clock }): State<Shared>) -> Result<Response
 
 async fn ring(State(Shared { view, .. }): State<Shared>) -> Result<Response, ApiError> {
     let look = || async {
-        let answer = view.ask_kvfront("/ring").await.and_then(Answer::success);
-        answer.map_err(ApiError::unavailable)
+        match view.ask_kvfront("/ring").await {
+            Ok(answer) if answer.status == StatusCode::NOT_FOUND => {
+                Err(ApiError::not_found("the KV runs on etcd, which has no ring"))
+            }
+            answer => answer.and_then(Answer::success).map_err(ApiError::unavailable),
+        }
     };
     view.ring
         .recent(look)

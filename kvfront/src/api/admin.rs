@@ -4,9 +4,10 @@ use axum::extract::State;
 use register::Standing;
 use serde::Serialize;
 use serde_json::{Value, json};
-use service::http::Json;
+use service::http::{ApiError, Json};
 
 use super::Api;
+use crate::engine::Engine;
 use crate::ring::{PARTITIONS, VNODES_PER_NODE};
 use crate::transport::NodeStatus;
 use crate::upkeep::RefillProgress;
@@ -52,8 +53,8 @@ struct NodeReport {
 }
 
 pub(super) async fn health(State(api): State<Api>) -> Json<Value> {
-    let ring = &api.front().ring;
-    Json(json!({ "status": "ok", "backends": ring.backends().len(), "rf": ring.rf() }))
+    let engine = &api.ops.engine;
+    Json(json!({ "status": "ok", "backends": engine.backends(), "rf": engine.rf() }))
 }
 
 /// `up`, `suspected` or `down`.
@@ -78,10 +79,13 @@ fn named(standing: Standing) -> &'static str {
 }
 
 pub(super) async fn cluster(State(api): State<Api>) -> Json<Value> {
-    let front = api.front();
+    let (front, upkeep) = match &api.ops.engine {
+        Engine::Nodes { front, upkeep, .. } => (front, upkeep),
+        Engine::Etcd(etcd) => return Json(etcd.report()),
+    };
     let (ring, home_partitions) = (&front.ring, front.ring.home_partitions());
-    let (members, hints) = (api.upkeep.members.snapshot(), api.upkeep.hints.snapshot());
-    let refills = api.upkeep.refills.snapshot();
+    let (members, hints) = (upkeep.members.snapshot(), upkeep.hints.snapshot());
+    let refills = upkeep.refills.snapshot();
     let nodes: Vec<_> = ring
         .backends()
         .iter()
@@ -112,6 +116,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Value> {
     let up = nodes.iter().filter(|node| node.up).count();
     let waiting: usize = hints.iter().flatten().sum();
     Json(json!({
+        "engine": "kvstore",
         "status": if front.is_learnt() { "serving" } else { "starting" },
         "backends": nodes.len(),
         "up": up,
@@ -119,8 +124,8 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Value> {
         "quorum": ring.quorum(),
         "incarnation": format!("{:016x}", front.clocks.incarnation()),
         "hints_waiting": waiting,
-        "collection": api.upkeep.collection.snapshot(),
-        "repair": api.upkeep.repair.snapshot(),
+        "collection": upkeep.collection.snapshot(),
+        "repair": upkeep.repair.snapshot(),
         "epoch": format!("{:016x}", ring.epoch().0),
         "ring": { "partitions": PARTITIONS, "vnodes_per_node": VNODES_PER_NODE, "list": ring.list_len() },
         "counters": front.metrics.totals(),
@@ -129,20 +134,20 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Value> {
 }
 
 /// `GET /ring`: which nodes the keys of which partitions live on. Changes only with `BACKENDS` and `RF`, which `epoch` tells.
-pub(super) async fn ring(State(api): State<Api>) -> Json<Value> {
-    let ring = &api.front().ring;
+pub(super) async fn ring(State(api): State<Api>) -> Result<Json<Value>, ApiError> {
+    let ring = &api.front()?.ring;
     let names: Vec<_> = ring.backends().iter().map(|backend| &*backend.name).collect();
     let ranges: Vec<_> = ring
         .ranges()
         .into_iter()
         .map(|(from, list)| json!({ "from": from, "nodes": list.nodes }))
         .collect();
-    Json(json!({
+    Ok(Json(json!({
         "epoch": format!("{:016x}", ring.epoch().0),
         "partitions": PARTITIONS,
         "vnodes_per_node": VNODES_PER_NODE,
         "rf": ring.rf(),
         "nodes": names,
         "ranges": ranges,
-    }))
+    })))
 }

@@ -106,7 +106,7 @@ async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>) -> Vec<OpRe
             Err(error) => results[index] = Some(Err(error)),
         }
     }
-    let single = all.front.run_all(commands, BATCH_PARALLEL_KEYS);
+    let single = all.engine.run_all(commands, BATCH_PARALLEL_KEYS);
     let several = stream::iter(several)
         .map(|group| async move {
             let mut results = Vec::with_capacity(group.len());

@@ -31,6 +31,7 @@ impl From<OpError> for ApiError {
                 .with("replicas", of)
                 .with("silent", silent)
                 .retry_after_sec(RETRY_AFTER_SEC),
+            OpError::Refused(_) => Self::unavailable(detail).retry_after_sec(RETRY_AFTER_SEC),
             OpError::Unknown(_) => Self::outcome_unknown(detail),
             OpError::Corrupt(_) | OpError::Internal(_) => Self::internal(detail),
         }

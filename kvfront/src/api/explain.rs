@@ -82,7 +82,7 @@ pub(super) async fn explain(
 ) -> Result<Json<Explained>, ApiError> {
     rights::check(&principal, &name, Action::Read)?;
     kv_api::check_key(&name).map_err(|e| rule_error(&e))?;
-    let front = api.front();
+    let front = api.front()?;
     let _permit = front.admit(1).await.map_err(|e| not_started(&e))?;
     let key = Key::data(&name);
     let preference = front.ring.preference(&key);

@@ -158,7 +158,7 @@ pub(super) async fn scan(
     let answer = api
         .run_sized(
             rights::cost(&principal, &range.prefix, SCAN_OPERATIONS),
-            move |ops| async move { scan::scan(&ops.front, range, limit).await },
+            move |ops| async move { ops.engine.scan(range, limit).await },
         )
         .await?;
     Ok(([(CONTENT_TYPE, "application/json")], answer).into_response())
@@ -169,9 +169,10 @@ pub(super) async fn export(
     Query(query): Query<ScanQuery>,
 ) -> Result<Json<ExportPage>, ApiError> {
     let range = range_of(query)?;
-    api.run_sized(SCAN_OPERATIONS, move |ops| async move {
-        crate::export::page(&ops.front, range).await
-    })
+    api.run_sized(
+        SCAN_OPERATIONS,
+        move |ops| async move { ops.engine.export(range).await },
+    )
     .await
     .map(Json)
 }

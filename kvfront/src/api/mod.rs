@@ -27,11 +27,10 @@ use service::metrics::Metrics;
 use service::traces::Tracer;
 
 use crate::answers::OpError;
+use crate::engine::Engine;
 use crate::front::Front;
 use crate::openapi;
 use crate::ops::Ops;
-use crate::upkeep::Upkeep;
-use crate::watch::Hub;
 
 /// Bytes of the largest batch body.
 const BATCH_BODY_MAX_BYTES: usize = 16 << 20;
@@ -46,12 +45,17 @@ const KEY_ROUTE: &str = "/kv/{*key}";
 #[derive(Debug, Clone)]
 pub(crate) struct Api {
     pub(crate) ops: Arc<Ops>,
-    pub(crate) upkeep: Arc<Upkeep>,
 }
 
 impl Api {
-    fn front(&self) -> &Arc<Front> {
-        &self.ops.front
+    /// For the calls that only our own nodes have.
+    fn front(&self) -> Result<&Arc<Front>, ApiError> {
+        match &self.ops.engine {
+            Engine::Nodes { front, .. } => Ok(front),
+            Engine::Etcd(_) => Err(ApiError::not_found(
+                "this kvfront runs on etcd, which has no ring: every member holds every key",
+            )),
+        }
     }
 
     /// Admits one operation and runs it to its end, whether or not the client waits.
@@ -71,7 +75,7 @@ impl Api {
         F: FnOnce(Arc<Ops>) -> Fut + Send + 'static,
         Fut: Future<Output = Result<T, OpError>> + Send + 'static,
     {
-        let admitted = self.front().admit(operations).await;
+        let admitted = self.ops.engine.admit(operations).await;
         let permit = admitted.map_err(|e| errors::not_started(&e))?;
         let ops = Arc::clone(&self.ops);
         detached(async move {
@@ -95,7 +99,6 @@ pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, a
         ShortCut::to(&api, body_limit, (Method::PUT, "/kv/", KEY_ROUTE), kv::put_key),
         ShortCut::to_whole(&api, body_limit, (Method::POST, "/kv/cas"), kv::cas),
     ];
-    let watched = Hub::start(Arc::clone(api.front()), &tasks);
     // Keys named like a call are keys all the same, for the other methods.
     let key_routes = |path| {
         Routes::new()
@@ -123,7 +126,7 @@ pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, a
         .post("/lock/acquire/{*key}", Right::Kv, lock::acquire)
         .post("/lock/release/{*key}", Right::Kv, lock::release)
         .post("/lock/renew/{*key}", Right::Kv, lock::renew)
-        .merge(Routes::new().get("/watch", Right::Kv, watch::watch).with_state(watched))
+        .get("/watch", Right::Kv, watch::watch)
         .with_state(api)
         .merge(access.routes());
     let server = Server::new(tasks, metrics, body_limit, access.guard());

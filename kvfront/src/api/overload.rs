@@ -19,7 +19,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets a batch through while there is room for the largest; how large it is shows only when it has been read.
 pub(super) async fn refuse_batch_when_busy(State(api): State<Api>, request: Request, next: Next) -> Response {
-    match api.front().room_for(super::batch::BATCH_PARALLEL_KEYS) {
+    match api.ops.engine.room_for(super::batch::BATCH_PARALLEL_KEYS) {
         Ok(()) => next.run(request).await,
         Err(reason) => {
             // An answer in the middle of a request ends the connection, and with it the answer may be lost.

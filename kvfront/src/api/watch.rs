@@ -1,6 +1,6 @@
 //! `GET /watch`: changes as Server-Sent Events.
 
-use std::sync::Arc;
+use std::str::FromStr;
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -9,9 +9,11 @@ use kv_api::WatchQuery;
 use service::auth::Principal;
 use service::http::{ApiError, Query, event_stream};
 
+use super::Api;
 use super::errors::not_started;
 use super::rights::{self, Action};
-use crate::watch::{Hub, MAX_WATCHERS, Position};
+use crate::engine::Engine;
+use crate::watch::{MAX_WATCHERS, ParsePositionError};
 
 /// What clients of event streams send when they come back.
 const LAST_EVENT_ID: &str = "last-event-id";
@@ -19,7 +21,7 @@ const LAST_EVENT_ID: &str = "last-event-id";
 const RETRY_AFTER_SEC: u64 = 5;
 
 pub(super) async fn watch(
-    State(hub): State<Arc<Hub>>,
+    State(api): State<Api>,
     principal: Principal,
     headers: HeaderMap,
     Query(query): Query<WatchQuery>,
@@ -34,17 +36,32 @@ pub(super) async fn watch(
         Some(id) => ("Last-Event-ID", Some(id.to_str().unwrap_or_default().to_owned())),
         None => ("after", query.after),
     };
-    let position = after
-        .filter(|text| !text.is_empty())
-        .map(|text| text.parse::<Position>())
-        .transpose()
-        .map_err(|e| ApiError::invalid(format!("{field}: {e}")).with("field", field))?;
-    hub.ready().await.map_err(|e| not_started(&e))?;
-    let events = hub.watch(query.prefix, position).ok_or_else(|| {
+    let events = match &api.ops.engine {
+        Engine::Nodes { hub, .. } => {
+            let position = position(field, after)?;
+            hub.ready().await.map_err(|e| not_started(&e))?;
+            hub.watch(query.prefix, position).map(event_stream)
+        }
+        Engine::Etcd(etcd) => etcd
+            .watch(query.prefix, position(field, after)?)
+            .await?
+            .map(event_stream),
+    };
+    events.ok_or_else(|| {
         ApiError::unavailable(format!(
             "{MAX_WATCHERS} clients are watching already; no more are served"
         ))
         .retry_after_sec(RETRY_AFTER_SEC)
-    })?;
-    Ok(event_stream(events))
+    })
+}
+
+fn position<P: FromStr<Err = ParsePositionError>>(
+    field: &'static str,
+    text: Option<String>,
+) -> Result<Option<P>, ApiError> {
+    let position = text
+        .filter(|text| !text.is_empty())
+        .map(|text| text.parse())
+        .transpose();
+    position.map_err(|e| ApiError::invalid(format!("{field}: {e}")).with("field", field))
 }

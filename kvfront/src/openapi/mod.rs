@@ -33,10 +33,12 @@ mod tests {
 
     use super::{operations, schemas};
     use crate::api::{self, Api};
+    use crate::engine::Engine;
     use crate::ops::Ops;
     use crate::transport::tests::empty_node;
     use crate::upkeep::Upkeep;
     use crate::upkeep::hints::tests::front_of;
+    use crate::watch::Hub;
 
     /// The document, made from the code.
     fn document() -> Document {
@@ -68,17 +70,20 @@ mod tests {
 
     #[tokio::test]
     async fn every_route_is_described() {
+        let stop = Shutdown::new();
+        let tasks = Tasks::new(stop.clone());
+        let front = front_of(&[empty_node().await, empty_node().await], 2).await;
         let ops = Ops {
-            front: front_of(&[empty_node().await, empty_node().await], 2).await,
+            engine: Engine::Nodes {
+                hub: Hub::start(Arc::clone(&front), &tasks),
+                front,
+                upkeep: Arc::new(Upkeep::new(2)),
+            },
             default_consistency: Consistency::Quorum,
             max_value_bytes: kv_api::MAX_VALUE_BYTES,
         };
-        let api = Api {
-            ops: Arc::new(ops),
-            upkeep: Arc::new(Upkeep::new(2)),
-        };
-        let stop = Shutdown::new();
-        let tasks = Tasks::new(stop.clone());
+        let api = Api { ops: Arc::new(ops) };
+
         let mut served = served(&api::routes(
             api,
             tasks,

@@ -29,13 +29,13 @@ pub(super) fn paths() -> Value {
             .done(&[])},
         "/ring": {"get": Operation::new("getRing", "cluster", "Which nodes the keys of which partitions live on")
             .json(200, "The ring", named("Ring"))
-            .done(&[])},
+            .done(&[404])},
         "/explain/{key}": {"get": Operation::new("explainKey", "cluster", "What each node of a key's list has of it")
             .about("A look at what the nodes hold, no read: what fewer than `quorum` nodes hold may still come to nothing.")
             .with(key())
             .with(json!({"name": "values", "in": "query", "description": "Show each copy's value", "schema": {"type": "boolean", "default": false}}))
             .json(200, "The key's journey", named("Explained"))
-            .done(&[422])},
+            .done(&[404, 422])},
         "/health": {"get": Operation::new("getHealth", SERVICE_TAG, "Whether the process answers")
             .json(200, "It does", named("Health"))
             .done(&[])},

@@ -54,6 +54,19 @@ pub(super) fn all() -> Value {
         })),
         "Cluster": cluster(),
         "Node": node(),
+        "EtcdMember": whole(json!({
+            "name": text("Its host and port"),
+            "url": text("Its URL"),
+            "up": {"type": "boolean", "description": "It answers and has a leader"},
+            "state": {"type": "string", "enum": ["up", "suspected", "down"]},
+            "standing": text_or_null("`voting` while it is up"),
+            "error": text_or_null("Why it is not up"),
+            "last_answer_ms_ago": or_null(count("Since its last status")),
+            "leader": {"type": "boolean"},
+            "version": text("etcd's version"),
+            "db_bytes": count("The size of its database"),
+            "quota_bytes": or_null(count("The size at which it raises NOSPACE")),
+        })),
         "Ring": whole(json!({
             "epoch": epoch(),
             "partitions": {"const": PARTITIONS},
@@ -139,21 +152,38 @@ fn cluster() -> Value {
         "vnodes_per_node": count("Places of each node on the ring"),
         "list": count("Nodes in a key's list: its homes, then spares"),
     });
-    whole(json!({
-        "status": {"type": "string", "enum": ["serving", "starting"]},
-        "backends": count("Nodes"),
-        "up": count("Nodes that answer"),
-        "rf": count("Copies of each key"),
-        "quorum": count("Nodes that have to answer"),
-        "incarnation": text("Changes at each start of this kvfront"),
-        "epoch": epoch(),
-        "hints_waiting": count("Copies that spares keep for their homes"),
-        "collection": whole(collection),
-        "repair": whole(repair),
-        "ring": whole(ring),
-        "counters": whole(counters),
-        "nodes": {"type": "array", "items": named("Node")},
-    }))
+    let required = [
+        "engine",
+        "status",
+        "backends",
+        "up",
+        "rf",
+        "quorum",
+        "incarnation",
+        "hints_waiting",
+        "counters",
+        "nodes",
+    ];
+    object(
+        &required,
+        json!({
+            "engine": {"type": "string", "enum": ["kvstore", "etcd"]},
+            "alarms": {"type": "array", "items": text("On etcd: NOSPACE or CORRUPT")},
+            "status": {"type": "string", "enum": ["serving", "starting"]},
+            "backends": count("Nodes"),
+            "up": count("Nodes that answer"),
+            "rf": count("Copies of each key"),
+            "quorum": count("Nodes that have to answer"),
+            "incarnation": text("Changes at each start of this kvfront"),
+            "epoch": epoch(),
+            "hints_waiting": count("Copies that spares keep for their homes"),
+            "collection": whole(collection),
+            "repair": whole(repair),
+            "ring": whole(ring),
+            "counters": whole(counters),
+            "nodes": {"type": "array", "items": {"anyOf": [named("Node"), named("EtcdMember")]}},
+        }),
+    )
 }
 
 fn node() -> Value {

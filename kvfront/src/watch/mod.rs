@@ -9,7 +9,7 @@
 //! kvfront keeps nothing: a position names what the nodes have to show again.
 
 mod delivered;
-mod event;
+pub(crate) mod event;
 mod feeds;
 mod merger;
 mod open_key;
@@ -31,7 +31,8 @@ use tokio::time::Instant;
 
 use crate::front::{Front, NotStarted};
 use feeds::Feeds;
-pub(crate) use position::Position;
+pub(crate) use position::{ParsePositionError, Position};
+pub(crate) use watcher::HEARTBEAT_EVERY;
 use watcher::Watcher;
 
 /// Watchers at a time.
@@ -44,6 +45,12 @@ const LINGER: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// `/ready` turns to 503 when the loop has not looked for this long.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
+
+/// The way from a watcher's task to its reader.
+pub(crate) fn pipe() -> (mpsc::Sender<Bytes>, impl Stream<Item = Bytes> + Send) {
+    let (pieces, mut reader) = mpsc::channel(PIECES);
+    (pieces, stream::poll_fn(move |cx| reader.poll_recv(cx)))
+}
 
 /// Serves all watchers, and follows the nodes while there are any.
 #[derive(Debug)]
@@ -89,11 +96,9 @@ impl Hub {
             return None;
         };
         self.wanted.send_replace(());
-        let (pieces, reader) = mpsc::channel(PIECES);
+        let (pieces, events) = pipe();
         tokio::spawn(Arc::clone(self).serve(prefix, position, pieces, slot).boxed());
-        Some(stream::unfold(reader, |mut reader| async {
-            reader.recv().await.map(|piece| (piece, reader))
-        }))
+        Some(events)
     }
 
     async fn serve(

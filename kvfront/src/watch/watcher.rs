@@ -23,7 +23,7 @@ use crate::transport::changes::{ChangesClient, FeedRange};
 /// Bytes of events after which a piece is sent; one event may be longer.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// Something is sent at least this often, so that both sides know that the other is there, and where to resume.
-const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
 /// Keys that one watcher settles at a time.
 const MAX_SETTLES: usize = 8;
 /// Records asked for at once when a hole is filled.
@@ -191,7 +191,13 @@ impl Watcher {
     /// Delivers what can be delivered now; false when the reader has gone.
     async fn deliver(&mut self) -> bool {
         while let Some(delivery) = self.merger.next(self.now_ms()) {
-            event::change(&mut self.text, &delivery, &self.merger.position());
+            event::change(
+                &mut self.text,
+                &delivery.change.key,
+                &delivery.change.state,
+                delivery.conflated,
+                &self.merger.position(),
+            );
             self.feeds.front.metrics.watch_event("change");
             if self.text.len() >= PIECE_BYTES && !self.send().await {
                 return false;

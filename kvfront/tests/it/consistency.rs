@@ -34,9 +34,7 @@ async fn by_default_one_answer_is_enough_when_it_is_set_so_and_never_for_a_swap(
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn operations_of_a_batch_may_do_what_single_calls_may() {
-    let cluster = Cluster::start().await;
+async fn operations_of_a_batch_may_do_what_single_calls_may(cluster: Cluster) {
     let client = &cluster.client;
     let run = |ops: Value| async move {
         let (status, answer) = client.post("/kv/batch", json!({ "ops": ops })).await;
@@ -88,3 +86,5 @@ async fn operations_of_a_batch_may_do_what_single_calls_may() {
     assert_eq!(second[6]["value"], 4);
     assert!(second[2]["fence"].as_u64() > first[0]["fence"].as_u64());
 }
+
+crate::support::on_both_engines!(operations_of_a_batch_may_do_what_single_calls_may);

@@ -36,9 +36,7 @@ async fn a_key_lives_on_exactly_its_two_homes() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn keys_of_every_kind_work_in_the_path() {
-    let client = Cluster::start().await;
+async fn keys_of_every_kind_work_in_the_path(client: Cluster) {
     let client = &client.client;
     for key in [
         "a/b",
@@ -70,9 +68,7 @@ async fn keys_of_every_kind_work_in_the_path() {
     assert!(body["detail"].as_str().unwrap().contains("1025"), "{body}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn bad_calls_get_the_documented_status_and_a_reason() {
-    let cluster = Cluster::start().await;
+async fn bad_calls_get_the_documented_status_and_a_reason(cluster: Cluster) {
     let client = &cluster.client;
     for (body, status, part) in [
         ("{\"value\":", 400, "JSON"),
@@ -107,9 +103,7 @@ async fn bad_calls_get_the_documented_status_and_a_reason() {
     assert_eq!(client.get("/nothing").await.0, 404);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn values_versions_and_etags() {
-    let cluster = Cluster::start().await;
+async fn values_versions_and_etags(cluster: Cluster) {
     let client = &cluster.client;
     // A number comes back as it was written.
     let text = r#"{"value":12345678901234567890123.10}"#;
@@ -129,9 +123,7 @@ async fn values_versions_and_etags() {
     assert_eq!(client.value("v").await, Some(json!(2)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn cas_by_value_and_by_version() {
-    let cluster = Cluster::start().await;
+async fn cas_by_value_and_by_version(cluster: Cluster) {
     let client = &cluster.client;
     assert_eq!(
         client.cas(json!({ "key": "c", "old": null, "new": 80 })).await.1["ok"],
@@ -217,9 +209,7 @@ async fn race(clients: &[Client], rounds: usize) -> Vec<String> {
     unknown
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn of_racing_cas_exactly_one_wins_each_time() {
-    let cluster = Cluster::start().await;
+async fn of_racing_cas_exactly_one_wins_each_time(cluster: Cluster) {
     let clients = vec![cluster.client.clone(); 4];
     assert_eq!(
         race(&clients, 150).await,
@@ -228,13 +218,11 @@ async fn of_racing_cas_exactly_one_wins_each_time() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn of_cas_racing_through_several_kvfronts_exactly_one_wins_each_time() {
-    let cluster = Cluster::start().await;
+async fn of_cas_racing_through_several_kvfronts_exactly_one_wins_each_time(cluster: Cluster) {
     let clients = [
         cluster.client.clone(),
-        Client::ready(&cluster.addrs(), &[]).await,
-        Client::ready(&cluster.addrs(), &[]).await,
+        cluster.another_front().await,
+        cluster.another_front().await,
     ];
     assert_eq!(
         race(&clients, 100).await,
@@ -281,9 +269,7 @@ async fn count_up(clients: &[Client], writers: usize, each: usize) -> (u64, u64)
     sum
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn concurrent_counters_lose_nothing() {
-    let cluster = Cluster::start().await;
+async fn concurrent_counters_lose_nothing(cluster: Cluster) {
     cluster.client.put("counter", json!(0)).await;
     let clients = [cluster.client.clone()];
     assert_eq!(
@@ -294,9 +280,7 @@ async fn concurrent_counters_lose_nothing() {
     assert_eq!(cluster.client.value("counter").await, Some(json!(90)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn puts_of_one_key_side_by_side_are_all_done_and_the_last_one_stays() {
-    let cluster = Cluster::start().await;
+async fn puts_of_one_key_side_by_side_are_all_done_and_the_last_one_stays(cluster: Cluster) {
     let writers = (0..16).map(|writer| {
         let client = cluster.client.clone();
         tokio::spawn(async move {
@@ -322,11 +306,9 @@ async fn puts_of_one_key_side_by_side_are_all_done_and_the_last_one_stays() {
     assert_eq!(cluster.client.value("hot").await, Some(last));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn counters_through_several_kvfronts_lose_nothing() {
-    let cluster = Cluster::start().await;
+async fn counters_through_several_kvfronts_lose_nothing(cluster: Cluster) {
     cluster.client.put("counter", json!(0)).await;
-    let clients = [cluster.client.clone(), Client::ready(&cluster.addrs(), &[]).await];
+    let clients = [cluster.client.clone(), cluster.another_front().await];
     let (certain, unknown) = count_up(&clients, 4, 10).await;
     let counted = cluster.client.value("counter").await.unwrap().as_u64().unwrap();
     assert_eq!(
@@ -336,9 +318,7 @@ async fn counters_through_several_kvfronts_lose_nothing() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn deletes_and_times_to_live() {
-    let cluster = Cluster::start().await;
+async fn deletes_and_times_to_live(cluster: Cluster) {
     let client = &cluster.client;
     let put = client.put("d", json!(1)).await;
     let (_, refused) = client.delete("/kv/d?version=0000000000000001-0000000000000001").await;
@@ -366,9 +346,7 @@ async fn deletes_and_times_to_live() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn fences_refuse_what_is_late() {
-    let cluster = Cluster::start().await;
+async fn fences_refuse_what_is_late(cluster: Cluster) {
     let client = &cluster.client;
     assert_eq!(client.put_raw("/kv/f", "{\"value\":1,\"fence\":5}").await.1["ok"], true);
     let (status, late) = client.put_raw("/kv/f", "{\"value\":2,\"fence\":4}").await;
@@ -387,3 +365,17 @@ async fn fences_refuse_what_is_late() {
     );
     assert_eq!(client.value("f").await, Some(json!(2)));
 }
+
+crate::support::on_both_engines!(
+    keys_of_every_kind_work_in_the_path,
+    bad_calls_get_the_documented_status_and_a_reason,
+    values_versions_and_etags,
+    cas_by_value_and_by_version,
+    of_racing_cas_exactly_one_wins_each_time,
+    of_cas_racing_through_several_kvfronts_exactly_one_wins_each_time,
+    concurrent_counters_lose_nothing,
+    puts_of_one_key_side_by_side_are_all_done_and_the_last_one_stays,
+    counters_through_several_kvfronts_lose_nothing,
+    deletes_and_times_to_live,
+    fences_refuse_what_is_late
+);

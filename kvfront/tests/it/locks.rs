@@ -4,9 +4,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Cluster, eventually};
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_lock_goes_from_hand_to_hand() {
-    let cluster = Cluster::start().await;
+async fn a_lock_goes_from_hand_to_hand(cluster: Cluster) {
     let client = &cluster.client;
     let post = |path: &'static str| client.post(path, Value::Null);
 
@@ -52,9 +50,7 @@ async fn a_lock_goes_from_hand_to_hand() {
     assert_eq!(client.value("job/1").await, None, "locks are no keys");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_lock_ends_by_itself() {
-    let cluster = Cluster::start().await;
+async fn a_lock_ends_by_itself(cluster: Cluster) {
     let client = &cluster.client;
     let (_, first) = client.post("/lock/acquire/l?ttl_sec=0.4&owner=a", Value::Null).await;
     assert_eq!(first["ok"], true);
@@ -78,9 +74,7 @@ async fn a_lock_ends_by_itself() {
     assert_eq!(client.post("/lock/acquire/l?ttl_sec=x", Value::Null).await.0, 422);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn of_many_that_want_a_lock_one_gets_it() {
-    let cluster = Cluster::start().await;
+async fn of_many_that_want_a_lock_one_gets_it(cluster: Cluster) {
     let wanting = (0..8).map(|_| {
         let client = cluster.client.clone();
         async move { client.post("/lock/acquire/one?owner=x", Value::Null).await }
@@ -92,3 +86,9 @@ async fn of_many_that_want_a_lock_one_gets_it() {
         .count();
     assert_eq!(got, 1, "{answers:?}");
 }
+
+crate::support::on_both_engines!(
+    a_lock_goes_from_hand_to_hand,
+    a_lock_ends_by_itself,
+    of_many_that_want_a_lock_one_gets_it
+);

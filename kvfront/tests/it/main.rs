@@ -14,6 +14,7 @@ mod hints;
 mod kv;
 mod locks;
 mod membership;
+mod on_etcd;
 mod program;
 mod repairing;
 mod replication;

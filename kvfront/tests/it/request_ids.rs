@@ -30,12 +30,10 @@ async fn attempt(client: &Client, call: (&str, &str), body: &Value, name: &str, 
     client.send(request).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_repetition_gets_the_first_answer_and_changes_nothing() {
-    let cluster = Cluster::start().await;
+async fn a_repetition_gets_the_first_answer_and_changes_nothing(cluster: Cluster) {
     let client = &cluster.client;
     // Another kvfront knows nothing of what the first has done.
-    let other = Client::ready(&cluster.addrs(), &[]).await;
+    let other = cluster.another_front().await;
     let swap = name().to_string();
     let body = json!({"key": "c", "old": null, "new": 1});
     let (status, first) = attempt(client, ("POST", "/kv/cas"), &body, &swap, Some(1)).await;
@@ -60,9 +58,7 @@ async fn a_repetition_gets_the_first_answer_and_changes_nothing() {
     assert_eq!(client.value("c").await, Some(json!(4)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_lock_that_is_asked_for_twice_is_held_once_and_by_who_asked() {
-    let cluster = Cluster::start().await;
+async fn a_lock_that_is_asked_for_twice_is_held_once_and_by_who_asked(cluster: Cluster) {
     let client = &cluster.client;
     let asked = name().to_string();
     let call = ("POST", "/lock/acquire/l?ttl_sec=30&owner=me");
@@ -84,9 +80,7 @@ async fn a_lock_that_is_asked_for_twice_is_held_once_and_by_who_asked() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn operations_of_a_batch_are_named_one_by_one() {
-    let cluster = Cluster::start().await;
+async fn operations_of_a_batch_are_named_one_by_one(cluster: Cluster) {
     let client = &cluster.client;
     let (one, two, lock) = (name().to_string(), name().to_string(), name().to_string());
     let body = json!({"ops": [
@@ -110,9 +104,7 @@ async fn operations_of_a_batch_are_named_one_by_one() {
     assert_eq!(client.value("b").await, None, "nothing of it was done");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn names_that_cannot_be_used_are_refused() {
-    let cluster = Cluster::start().await;
+async fn names_that_cannot_be_used_are_refused(cluster: Cluster) {
     let client = &cluster.client;
     let put = |name: String, number: Option<u32>| async move {
         attempt(client, ("PUT", "/kv/n"), &json!({"value": 1}), &name, number).await
@@ -133,9 +125,7 @@ async fn names_that_cannot_be_used_are_refused() {
     assert_eq!(client.value("n").await, None);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_told_any_more_is_unknown() {
-    let cluster = Cluster::start().await;
+async fn what_cannot_be_told_any_more_is_unknown(cluster: Cluster) {
     let client = &cluster.client;
     // First sent an hour ago, as it says; since then the key was written blindly.
     let old = RequestName::new(now_ms() - 3_600_000, rand::random()).to_string();
@@ -172,3 +162,11 @@ async fn a_change_whose_answers_were_lost_is_told_by_its_repetition() {
     let (_, other) = client.cas(json!({"key": "k", "old": 1, "new": 2})).await;
     assert_eq!(other["ok"], true, "it was made once: {other}");
 }
+
+crate::support::on_both_engines!(
+    a_repetition_gets_the_first_answer_and_changes_nothing,
+    a_lock_that_is_asked_for_twice_is_held_once_and_by_who_asked,
+    operations_of_a_batch_are_named_one_by_one,
+    names_that_cannot_be_used_are_refused,
+    what_cannot_be_told_any_more_is_unknown
+);

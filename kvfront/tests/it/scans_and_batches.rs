@@ -28,9 +28,7 @@ fn expected(keys: impl Iterator<Item = usize>) -> Vec<(String, Value)> {
     keys.map(|i| (format!("s:{i:03}"), json!(i))).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn scans_are_complete_ordered_and_current() {
-    let mut cluster = Cluster::start().await;
+async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
     let puts: Vec<Value> = (0..60)
         .map(|i| json!({ "op": "put", "key": format!("s:{i:03}"), "value": i }))
         .collect();
@@ -65,7 +63,7 @@ async fn scans_are_complete_ordered_and_current() {
     }
 
     // With one node away all is still there; what is written then is, too.
-    cluster.stores[0].stop().await;
+    cluster.stop_node(0).await;
     cluster.client.put("s:999", json!(999)).await;
     let all: Vec<_> = left().chain([999]).collect();
     assert_eq!(
@@ -73,15 +71,15 @@ async fn scans_are_complete_ordered_and_current() {
         expected(all.iter().copied())
     );
     // With two away it is no scan.
-    cluster.stores[1].stop().await;
+    cluster.stop_node(1).await;
     let (status, answer) = client.get("/kv?prefix=s%3A").await;
     assert_eq!(
         (status, &answer["answered"], &answer["replicas"]),
         (503, &json!(1), &json!(3)),
         "{answer}"
     );
-    cluster.stores[0].start_again().await;
-    cluster.stores[1].start_again().await;
+    cluster.start_node(0).await;
+    cluster.start_node(1).await;
     eventually("complete again", || async {
         let (status, _) = client.get("/kv?prefix=s%3A").await;
         (status == 200).then_some(())
@@ -149,9 +147,7 @@ async fn what_a_scan_shows_is_not_unread_by_a_later_get() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_batch_answers_each_operation_on_its_own() {
-    let cluster = Cluster::start().await;
+async fn a_batch_answers_each_operation_on_its_own(cluster: Cluster) {
     let (status, answer) = cluster
         .client
         .post(
@@ -194,9 +190,7 @@ async fn a_batch_answers_each_operation_on_its_own() {
     assert!(answer["detail"].as_str().unwrap().contains("jump"), "{answer}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_ordered_batch_stops_at_the_first_refusal() {
-    let cluster = Cluster::start().await;
+async fn an_ordered_batch_stops_at_the_first_refusal(cluster: Cluster) {
     let ops = json!([
         { "op": "put", "key": "x", "value": 1 },
         { "op": "cas", "key": "y", "old": 5, "new": 6 },
@@ -221,3 +215,9 @@ async fn an_ordered_batch_stops_at_the_first_refusal() {
     let (_, answer) = cluster.client.post("/kv/batch", json!({ "ops": ops })).await;
     assert_eq!(answer["results"][2]["status"], 200, "unordered, each is on its own");
 }
+
+crate::support::on_both_engines!(
+    scans_are_complete_ordered_and_current,
+    a_batch_answers_each_operation_on_its_own,
+    an_ordered_batch_stops_at_the_first_refusal
+);

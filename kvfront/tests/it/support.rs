@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use etcd::testing::Etcd;
 use kvfront::ring::{Backend, Ring};
 use kvstore::storage::{CacheLimits, Store as Storage, StoreMetrics, StoreOptions};
 use register::membership::{NodeRequest, NodeStatus};
@@ -17,6 +18,28 @@ use service::Shutdown;
 use service::metrics::Metrics;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
+
+/// Makes two tests of each function that takes a [`Cluster`]: one on our own nodes, one on etcd.
+macro_rules! on_both_engines {
+    ($($test:ident),* $(,)?) => {$(
+        mod $test {
+            use crate::support::Cluster;
+
+            #[tokio::test(flavor = "multi_thread")]
+            async fn on_kvstores() {
+                super::$test(Cluster::start().await).await;
+            }
+
+            #[tokio::test(flavor = "multi_thread")]
+            async fn on_etcd() {
+                if let Some(cluster) = Cluster::on_etcd(&[]).await {
+                    super::$test(cluster).await;
+                }
+            }
+        }
+    )*};
+}
+pub(crate) use on_both_engines;
 
 /// Nothing here may take longer.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
@@ -265,12 +288,13 @@ impl Client {
     }
 
     pub(crate) async fn start(backends: &[SocketAddr], flags: &[&str]) -> Self {
-        let list = backends
-            .iter()
-            .map(|addr| format!("http://{addr}"))
-            .collect::<Vec<_>>()
-            .join(",");
-        let args = ["kvfront", "--backends", &list, "--hint-flush-sec", "0.3"]
+        let urls: Vec<_> = backends.iter().map(|addr| format!("http://{addr}")).collect();
+        Self::on(&urls.join(","), flags).await
+    }
+
+    /// Starts a kvfront with this `BACKENDS`.
+    pub(crate) async fn on(list: &str, flags: &[&str]) -> Self {
+        let args = ["kvfront", "--backends", list, "--hint-flush-sec", "0.3"]
             .into_iter()
             .chain(flags.iter().copied());
         let config: kvfront::Config = service::settings::try_parse_from(args).unwrap();
@@ -322,7 +346,7 @@ impl Client {
         let text = json!({ "value": value }).to_string();
         let (mut status, mut body) = self.put_raw(&path, text.clone()).await;
         for _ in 0..3 {
-            if body["outcome"] != "unknown" {
+            if status != 503 {
                 break;
             }
             (status, body) = self.put_raw(&path, text.clone()).await;
@@ -359,16 +383,56 @@ pub(crate) async fn metric(client: &Client, name: &str) -> u64 {
         .sum()
 }
 
-/// Three real kvstores and a kvfront.
+/// Three real kvstores or members of etcd, and a kvfront.
 pub(crate) struct Cluster {
     pub(crate) stores: Vec<Store>,
     pub(crate) client: Client,
-    _dir: tempfile::TempDir,
+    pub(crate) etcd: Option<Etcd>,
+    _dir: Option<tempfile::TempDir>,
 }
 
 impl Cluster {
     pub(crate) async fn start() -> Self {
         Self::with(3, &[]).await
+    }
+
+    /// `None` without an installed etcd.
+    pub(crate) async fn on_etcd(etcd_flags: &[&str]) -> Option<Self> {
+        let mut etcd = Etcd::new(3)?;
+        etcd.start(etcd_flags);
+        let client = Client::on(&etcd.backends(), &[]).await;
+        client.until_ready().await;
+        Some(Self {
+            stores: Vec::new(),
+            client,
+            etcd: Some(etcd),
+            _dir: None,
+        })
+    }
+
+    /// A further kvfront, once it is ready.
+    pub(crate) async fn another_front(&self) -> Client {
+        let client = match &self.etcd {
+            Some(etcd) => Client::on(&etcd.backends(), &[]).await,
+            None => Client::start(&self.addrs(), &[]).await,
+        };
+        client.until_ready().await;
+        client
+    }
+
+    /// Ends a kvstore or a member.
+    pub(crate) async fn stop_node(&mut self, node: usize) {
+        match &mut self.etcd {
+            Some(etcd) => etcd.members[node].kill(),
+            None => self.stores[node].stop().await,
+        }
+    }
+
+    pub(crate) async fn start_node(&mut self, node: usize) {
+        match &mut self.etcd {
+            Some(etcd) => etcd.start(&[]),
+            None => self.stores[node].start_again().await,
+        }
     }
 
     pub(crate) async fn with(nodes: usize, flags: &[&str]) -> Self {
@@ -377,7 +441,8 @@ impl Cluster {
         Self {
             stores,
             client,
-            _dir: dir,
+            etcd: None,
+            _dir: Some(dir),
         }
     }
 
@@ -389,7 +454,8 @@ impl Cluster {
         Self {
             stores,
             client,
-            _dir: dir,
+            etcd: None,
+            _dir: Some(dir),
         }
     }
 
@@ -403,7 +469,8 @@ impl Cluster {
         Self {
             stores,
             client,
-            _dir: dir,
+            etcd: None,
+            _dir: Some(dir),
         }
     }
 

@@ -114,9 +114,7 @@ fn assert_in_order(changes: &[Event]) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn changes_of_the_prefix_come_in_order_and_locks_do_not() {
-    let cluster = Cluster::start().await;
+async fn changes_of_the_prefix_come_in_order_and_locks_do_not(cluster: Cluster) {
     let client = &cluster.client;
     client.put("w:old", json!("before")).await;
     let (mut events, _) = Events::from_now(client, "prefix=w:").await;
@@ -166,18 +164,16 @@ async fn changes_of_the_prefix_come_in_order_and_locks_do_not() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn no_change_is_missed_while_nodes_stop_and_come_back() {
-    let mut cluster = Cluster::start().await;
+async fn no_change_is_missed_while_nodes_stop_and_come_back(mut cluster: Cluster) {
     let (mut events, _) = Events::from_now(&cluster.client, "").await;
     let mut seen = Vec::new();
     for stopped in 0..3 {
-        cluster.stores[stopped].stop().await;
+        cluster.stop_node(stopped).await;
         for n in 0..20 {
             cluster.client.put(&format!("k{}", n % 4), json!([stopped, n])).await;
         }
         seen.extend(events.until_all((16..20).map(|n| json!([stopped, n]))).await);
-        cluster.stores[stopped].start_again().await;
+        cluster.start_node(stopped).await;
         eventually("it votes again", || async {
             let (_, report) = cluster.client.get("/cluster").await;
             (report["up"] == 3 && report.to_string().matches("voting").count() >= 3).then_some(())
@@ -192,9 +188,7 @@ async fn no_change_is_missed_while_nodes_stop_and_come_back() {
     assert_eq!(got, expected);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted() {
-    let mut cluster = Cluster::start().await;
+async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted(mut cluster: Cluster) {
     let (mut events, start) = Events::from_now(&cluster.client, "prefix=k").await;
     for n in 0..10 {
         cluster.client.put(&format!("k{n}"), json!(n)).await;
@@ -207,9 +201,9 @@ async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted() {
     }
     cluster.client.delete("/kv/k3").await;
     // It forgets what it told, and its disk does not.
-    cluster.stores[1].stop().await;
-    cluster.stores[1].start_again().await;
-    let client = Client::ready(&cluster.addrs(), &[]).await;
+    cluster.stop_node(1).await;
+    cluster.start_node(1).await;
+    let client = cluster.another_front().await;
     let put = || async {
         let answer = client.put_raw("/kv/k15", "{\"value\":15}").await;
         (answer.0 == 200).then_some(())
@@ -321,9 +315,7 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn watchers_and_what_they_are_told_are_counted() {
-    let cluster = Cluster::start().await;
+async fn watchers_and_what_they_are_told_are_counted(cluster: Cluster) {
     let client = &cluster.client;
     assert_eq!(metric(client, "watchers ").await, 0);
     let (mut events, _) = Events::from_now(client, "prefix=w:").await;
@@ -350,9 +342,7 @@ async fn watchers_and_what_they_are_told_are_counted() {
     assert_eq!(metric(client, "watchers ").await, WATCHERS_MAX);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_position_is_refused() {
-    let cluster = Cluster::start().await;
+async fn what_is_no_position_is_refused(cluster: Cluster) {
     let (status, answer) = cluster.client.get("/watch?after=yesterday").await;
     assert_eq!((status, &answer["field"]), (422, &json!("after")), "{answer}");
     let path = format!("/watch?prefix={}", "p".repeat(kv_api::MAX_KEY_BYTES + 1));
@@ -364,9 +354,7 @@ async fn what_is_no_position_is_refused() {
     assert_eq!((status, &answer["field"]), (422, &json!("Last-Event-ID")), "{answer}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once() {
-    let mut cluster = Cluster::start().await;
+async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once(mut cluster: Cluster) {
     let stay: Vec<String> = (0..60).map(|n| format!("s:{n:02}")).collect();
     for key in &stay {
         cluster.client.put(key, json!(0)).await;
@@ -389,7 +377,7 @@ async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once() {
     });
     for round in 0..4 {
         if round == 2 {
-            cluster.stores[1].stop().await;
+            cluster.stop_node(1).await;
         }
         let mut seen: Vec<String> = Vec::new();
         let mut after = String::new();
@@ -418,3 +406,43 @@ async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once() {
     }
     writer.await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_etcd_an_expiry_needs_no_reader_and_a_lost_past_is_a_gap() {
+    let Some(cluster) = Cluster::on_etcd(&[]).await else {
+        return;
+    };
+    let client = Client::on(
+        &cluster.etcd.as_ref().unwrap().backends(),
+        &["--collect-every-sec", "0.1"],
+    )
+    .await;
+    let (mut events, start) = Events::from_now(&client, "").await;
+    client
+        .put_raw("/kv/k", json!({"value": 1, "ttl_sec": 0.1}).to_string())
+        .await;
+    let changes = events.until(&Value::Null).await;
+    assert_eq!(values(&changes), [json!(1), Value::Null]);
+
+    let (cluster_id, revision) = changes[1].id.rsplit_once('-').unwrap();
+    cluster.etcd.as_ref().unwrap().control(&["compact", revision]).unwrap();
+    for lost in [
+        start.id,
+        format!("{cluster_id}-{}", i64::MAX),
+        format!("etcd-1-{revision}"),
+    ] {
+        let mut events = Events::open(&client, &format!("after={lost}")).await;
+        while events.next().await.kind != "gap" {}
+        client.put("k", json!(lost)).await;
+        assert_eq!(events.change().await.data["value"], lost);
+    }
+}
+
+crate::support::on_both_engines!(
+    changes_of_the_prefix_come_in_order_and_locks_do_not,
+    no_change_is_missed_while_nodes_stop_and_come_back,
+    a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted,
+    watchers_and_what_they_are_told_are_counted,
+    what_is_no_position_is_refused,
+    a_scan_meanwhile_shows_every_key_that_stays_exactly_once
+);

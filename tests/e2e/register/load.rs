@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, RwLock};
 use std::time::{Duration, Instant};
 
 use rand::SeedableRng;
@@ -14,7 +14,6 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::client::work;
-use super::cluster::Cluster;
 use super::machine::Machine;
 use super::record::Record;
 use super::retired::{RetiredKey, judge_all, read_again};
@@ -70,8 +69,8 @@ impl fmt::Display for Summary {
 
 impl Load {
     /// Starts the clients. `run` is the name of the run in the files about a violation.
-    pub(crate) fn start(cluster: &Cluster, run: &str, seed: u64) -> Self {
-        let shared = Shared::new(format!("{run}-seed-{seed}"), Arc::clone(&cluster.front_urls));
+    pub(crate) fn start(front_urls: &Arc<RwLock<Vec<String>>>, run: &str, seed: u64) -> Self {
+        let shared = Shared::new(format!("{run}-seed-{seed}"), Arc::clone(front_urls));
         let shared = Arc::new(shared);
         let (retire, retired) = unbounded_channel();
         let mut clients = JoinSet::new();

@@ -7,7 +7,7 @@
 //!   `shared`: the clients' common state. `machine`: how busy the machine is.
 //! - `record`: the history of one key. `retired`: keys that are no longer used. `judge`: checks a history.
 //! - `kills`, `partitions`, `disks`, `clocks`, `deletes`: one fault after the other. `soak`: all faults at random, for any length of time.
-//!   `syncs`: a disk that fails to sync.
+//!   `syncs`: a disk that fails to sync. `on_etcd`: the same clients with the other engine.
 //!
 //! The seed determines the faults and the operations, but not the timing of the processes. After a violation, its history, a timeline and a
 //! drawing are in `target/tmp/`, and the test prints their paths.
@@ -22,6 +22,7 @@ mod kills;
 mod load;
 mod machine;
 mod mix;
+mod on_etcd;
 mod operation;
 mod partitions;
 mod proxy;
@@ -66,7 +67,7 @@ async fn a_soak_of_random_faults() {
 async fn what_one_answer_is_enough_for_is_found_out() {
     let _turn = turn().await;
     let cluster = Cluster::start_with(&[("DEFAULT_CONSISTENCY", "one")]).await;
-    let load = Load::start(&cluster, "one-answer", 15);
+    let load = Load::start(&cluster.front_urls, "one-answer", 15);
     load.go_on(QUIET).await;
     // Each front can write to the home of a third of the keys, where the other front cannot read.
     cluster.wire(0, 0, Wire::CUT);
@@ -88,7 +89,7 @@ struct Scene {
 impl Scene {
     async fn start(run: &str, seed: u64) -> Self {
         let cluster = Cluster::start().await;
-        let load = Load::start(&cluster, run, seed);
+        let load = Load::start(&cluster.front_urls, run, seed);
         wait_until(ANSWERED_WITHIN, "each client is answered", async || load.all_answered()).await;
         load.go_on(QUIET).await;
         Self { cluster, load }

@@ -109,12 +109,25 @@ impl Tls {
     /// # Errors
     /// The handshake fails or takes too long.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> io::Result<Stream> {
-        let config = match (&self.member, &self.client) {
+        connect(self.public_client()?, socket, host).await
+    }
+
+    /// Like [`Self::connect`], for a client that speaks only HTTP/2.
+    ///
+    /// # Errors
+    /// The handshake fails or takes too long.
+    pub async fn connect_http2(&self, socket: TcpStream, host: &str) -> io::Result<Stream> {
+        let mut config = Arc::unwrap_or_clone(self.public_client()?);
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        connect(Arc::new(config), socket, host).await
+    }
+
+    fn public_client(&self) -> io::Result<Arc<ClientConfig>> {
+        Ok(match (&self.member, &self.client) {
             (Some(member), _) => Arc::clone(&member.current().public_client),
             (None, Some(client)) => client.current(),
             (None, None) => Arc::new(client_config(None).map_err(io::Error::other)?),
-        };
-        connect(config, socket, host).await
+        })
     }
 
     /// Accepts a connection. If this program has a certificate, the client needs one too.

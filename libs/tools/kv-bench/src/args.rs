@@ -85,10 +85,6 @@ pub struct Args {
     #[arg(long)]
     pub etcd_leader_only: bool,
 
-    /// Start our servers with SECURE=1, and send a stored key with each request. With --url, set API_KEY instead
-    #[arg(long, conflicts_with = "url")]
-    pub secure: bool,
-
     /// A text that is kept with the figures, such as the commit they belong to
     #[arg(long, default_value = "", value_name = "TEXT")]
     pub label: String,

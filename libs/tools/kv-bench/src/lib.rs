@@ -234,8 +234,10 @@ impl<'a> Bench<'a> {
 }
 
 async fn start(target: Target, args: &Args, data: &Path) -> anyhow::Result<Running> {
+    let data = &data.join(target.name());
+    std::fs::create_dir_all(data)?;
     match target {
-        Target::Ours => servers::ours(&programs(args)?, data, args.secure).await,
+        Target::Ours | Target::Secure | Target::OnEtcd => servers::ours(&programs(args)?, data, target).await,
         Target::Etcd => servers::etcd(data, args.etcd_leader_only).await,
         Target::Redis => servers::redis(data).await,
     }
@@ -280,7 +282,7 @@ fn circumstances(args: &Args) -> anyhow::Result<Circumstances> {
     circumstances.fsync_us = Some(fsync_us(&args.dir)?);
     for target in &args.targets {
         let program = match target {
-            Target::Ours => programs(args)?.join("kvfront"),
+            Target::Ours | Target::Secure | Target::OnEtcd => programs(args)?.join("kvfront"),
             Target::Etcd => PathBuf::from("etcd"),
             Target::Redis => PathBuf::from("redis-server"),
         };

@@ -21,6 +21,11 @@ use crate::worker::{Failures, Tally, no_latencies};
 pub enum Target {
     /// Three kvstores and one kvfront.
     Ours,
+    /// The same with SECURE=1, and a stored key in each request.
+    Secure,
+    /// One kvfront on three etcds.
+    #[serde(rename = "on-etcd")]
+    OnEtcd,
     /// Three etcds.
     Etcd,
     /// One Redis, without replication.
@@ -33,6 +38,8 @@ impl Target {
     pub fn name(self) -> &'static str {
         match self {
             Self::Ours => "ours",
+            Self::Secure => "secure",
+            Self::OnEtcd => "on-etcd",
             Self::Etcd => "etcd",
             Self::Redis => "redis",
         }

@@ -13,6 +13,7 @@ use crate::etcd::Etcd;
 use crate::ours::Ours;
 use crate::process::{LOOK_EVERY, Process, START_WITHIN};
 use crate::redis::Redis;
+use crate::report::Target;
 use crate::worker::timed;
 
 /// Nodes of our KV and of etcd.
@@ -75,8 +76,9 @@ async fn is_ready(system: &System) -> Result<(), OpError> {
     }
 }
 
-/// Starts three kvstores and a kvfront from the folder `programs`. Their other settings come from the environment.
-pub(crate) async fn ours(programs: &Path, data: &Path, is_secure: bool) -> anyhow::Result<Running> {
+/// Starts a kvfront from the folder `programs`, on three kvstores or etcds. Their other settings come from the environment.
+pub(crate) async fn ours(programs: &Path, data: &Path, target: Target) -> anyhow::Result<Running> {
+    let is_secure = target == Target::Secure;
     let secret = is_secure.then(access::new_secret);
     let server = |name: &str, log: &str| {
         let mut command = Command::new(programs.join(name));
@@ -91,7 +93,12 @@ pub(crate) async fn ours(programs: &Path, data: &Path, is_secure: bool) -> anyho
     };
     let mut processes = Vec::new();
     let mut backends = Vec::new();
-    for node in 0..NODES {
+    if target == Target::OnEtcd {
+        let members;
+        (members, processes) = etcd_members(data)?;
+        backends.push(format!("etcd://{}", members.join(",")));
+    }
+    for node in processes.len()..NODES {
         let name = format!("kvstore-{node}");
         let (mut command, log) = server("kvstore", &name);
         command.arg("--db-file").arg(data.join(&name).with_extension("db"));
@@ -115,6 +122,16 @@ pub(crate) async fn ours(programs: &Path, data: &Path, is_secure: bool) -> anyho
 
 /// Starts a cluster of three etcds. Clients use all members, or only the leader.
 pub(crate) async fn etcd(data: &Path, leader_only: bool) -> anyhow::Result<Running> {
+    let (members, processes) = etcd_members(data)?;
+    let mut running = Running::when_ready(System::Etcd(Etcd { members }), processes).await?;
+    if let (true, System::Etcd(etcd)) = (leader_only, &running.system) {
+        running.system = System::Etcd(timed(etcd.leader_only()).await?);
+    }
+    Ok(running)
+}
+
+/// Starts three etcds, and returns their addresses.
+fn etcd_members(data: &Path) -> anyhow::Result<(Vec<String>, Vec<Process>)> {
     let ports = free_ports(2 * NODES)?;
     let (clients, peers) = ports.split_at(NODES);
     let url = |port: &u16| format!("http://127.0.0.1:{port}");
@@ -150,11 +167,7 @@ pub(crate) async fn etcd(data: &Path, leader_only: bool) -> anyhow::Result<Runni
         processes.push(Process::start(&mut command, data.join(name).with_extension("log"))?);
     }
     let members = clients.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-    let mut running = Running::when_ready(System::Etcd(Etcd { members }), processes).await?;
-    if let (true, System::Etcd(etcd)) = (leader_only, &running.system) {
-        running.system = System::Etcd(timed(etcd.leader_only()).await?);
-    }
-    Ok(running)
+    Ok((members, processes))
 }
 
 /// Starts a Redis that syncs its log before each answer.

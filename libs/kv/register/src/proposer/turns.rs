@@ -55,6 +55,15 @@ pub struct Change {
 }
 
 impl Change {
+    /// Like [`Self::new`], for a change that shares its turn with no other.
+    #[must_use]
+    pub fn alone(command: Command, retry: Retry) -> Self {
+        Self {
+            goes_together: false,
+            ..Self::new(command, retry)
+        }
+    }
+
     /// This command, under this name.
     #[must_use]
     pub fn new(command: Command, retry: Retry) -> Self {

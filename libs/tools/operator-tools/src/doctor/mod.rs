@@ -1,5 +1,6 @@
 //! `dronedispatch doctor`: finds problems and says what to do about them.
 
+mod etcd;
 mod finding;
 mod machine;
 mod project;

@@ -31,6 +31,9 @@ struct Service {
 
 const KVSTORES: [&str; 3] = ["kvstore_a", "kvstore_b", "kvstore_c"];
 
+/// Containers that stand in for another one.
+const SECONDS: [&str; 2] = ["kvfront_2", "lb_2"];
+
 /// Sorted so that each service comes after those it needs, because their problems explain its own.
 const SERVICES: [Service; 10] = [
     Service {
@@ -55,7 +58,7 @@ const SERVICES: [Service; 10] = [
         name: "kvfront",
         port: ports::KVFRONT,
         needs: &KVSTORES,
-        advice: "compare its BACKENDS with where the kvstores listen, and look at its log",
+        advice: "compare its BACKENDS with where the kvstores or etcd listen, and look at its log",
     },
     Service {
         name: "gateway",
@@ -195,6 +198,9 @@ impl Probes {
             .any(|(_, _, answer)| matches!(answer, Answer::Ready | Answer::NotReady(_) | Answer::Silent));
         let mut findings = Vec::new();
         for (service, (name, port, answer)) in SERVICES.iter().zip(&self.answers) {
+            if self.etcd().is_some() && KVSTORES.contains(name) {
+                continue;
+            }
             findings.push(match answer {
                 Answer::Stranger(what) => Finding::ill(
                     *name,
@@ -218,6 +224,12 @@ impl Probes {
                 .iter()
                 .filter(|container| container.service == "rabbitmq")
                 .map(broker),
+        );
+        findings.extend(
+            self.containers
+                .iter()
+                .filter(|container| SECONDS.contains(&&*container.service))
+                .map(second),
         );
         findings.extend(self.nodes());
         if !is_up && self.containers.is_empty() {
@@ -276,7 +288,7 @@ impl Probes {
             .collect();
         // A kvfront needs only two of its three nodes.
         let is_explained = if service.name == "kvfront" {
-            down.len() >= 2
+            down.len() >= 2 && self.etcd().is_none()
         } else {
             !down.is_empty()
         };
@@ -329,8 +341,16 @@ impl Probes {
         }
     }
 
+    /// kvfront's status, if it runs on etcd.
+    fn etcd(&self) -> Option<&Value> {
+        self.cluster.as_ref().filter(|cluster| cluster["engine"] == "etcd")
+    }
+
     /// Findings about the nodes, from kvfront's status.
     fn nodes(&self) -> Vec<Finding> {
+        if let Some(cluster) = self.etcd() {
+            return super::etcd::examine(cluster);
+        }
         let Some(nodes) = self.cluster.as_ref().and_then(|cluster| cluster["nodes"].as_array()) else {
             return Vec::new();
         };
@@ -371,6 +391,7 @@ impl Probes {
                 format!("{} nodes up, {waiting} hints waiting", nodes.len()),
             ));
         }
+        findings.insert(0, Finding::ok("engine", "kvstore"));
         findings
     }
 }
@@ -387,7 +408,7 @@ impl Service {
 }
 
 fn is_ours(service: &str) -> bool {
-    service == "rabbitmq" || SERVICES.iter().any(|known| known.name == service)
+    service == "rabbitmq" || SECONDS.contains(&service) || SERVICES.iter().any(|known| known.name == service)
 }
 
 /// Whether Docker reports that a container is healthy.
@@ -396,6 +417,19 @@ fn is_well(status: &str) -> bool {
         && !status.contains("(unhealthy)")
         && !status.contains("(Paused)")
         && !status.contains("(health: starting)")
+}
+
+fn second(container: &Container) -> Finding {
+    let (service, found) = (&container.service, format!("{}: {}", container.name, container.status));
+    if is_well(&container.status) {
+        Finding::ok(service, found)
+    } else {
+        Finding::ill(
+            service,
+            found,
+            format!("the first one has no stand-in now; `docker compose restart {service}`"),
+        )
+    }
 }
 
 /// No service needs the broker, so its absence is only a hint.

@@ -1,0 +1,193 @@
+//! What kvfront stores in etcd, below `/NAMESPACE/`:
+//!
+//! | key | value | |
+//! |---|---|---|
+//! | `cell/dKEY`, `cell/lLOCK` | a format byte, then the register's state | the only truth |
+//! | `due/TIME/dKEY` | | when a value expires, or a tombstone may go |
+//! | `reverse/…` | | the keys in reverse order: etcd sorts backwards only after reading a whole range |
+//! | `collected` | | written with each removal of cells |
+
+use bytes::Bytes;
+use etcd::messages::{KeyValue, RangeRequest};
+use register::{Key, State};
+
+use crate::cells::{CellError, TOMBSTONE_KEEP_MS};
+use crate::scan::ScanRange;
+
+const FORMAT: u8 = 1;
+/// Greater than every byte of UTF-8, and of its mirror image.
+const LAST: u8 = 0xFF;
+/// Digits of a time, and the slash after them.
+const TIME_BYTES: usize = 21;
+
+#[derive(Debug)]
+pub(super) struct Layout {
+    cell: String,
+    due: String,
+    reverse: String,
+    pub(super) collected: Bytes,
+}
+
+impl Layout {
+    pub(super) fn new(namespace: &str) -> Self {
+        let below = |name| format!("/{namespace}/{name}");
+        Self {
+            cell: below("cell/"),
+            due: below("due/"),
+            reverse: below("reverse/"),
+            collected: below("collected").into(),
+        }
+    }
+
+    pub(super) fn cell(&self, key: &Key) -> Bytes {
+        [&self.cell, key.as_text()].concat().into()
+    }
+
+    /// The cells of a scan, in ascending order.
+    pub(super) fn cells(&self, ScanRange { prefix, after, reverse }: &ScanRange) -> RangeRequest {
+        let first = self.cell(&Key::data(prefix));
+        let mut range = between(first.clone(), followed_by(&first, &[LAST]));
+        match after.as_ref().map(|after| self.cell(&Key::data(after))) {
+            Some(after) if *reverse => range.range_end = range.range_end.min(after),
+            Some(after) => range.key = range.key.max(followed_by(&after, &[0])),
+            None => {}
+        }
+        range
+    }
+
+    pub(super) fn key_of_cell(&self, cell: &[u8]) -> Option<Key> {
+        key_after(cell, self.cell.len())
+    }
+
+    pub(super) fn read_cell(&self, found: &KeyValue) -> Result<(Key, State), CellError> {
+        let state = found
+            .value
+            .strip_prefix(&[FORMAT])
+            .and_then(|bytes| postcard::from_bytes(bytes).ok());
+        self.key_of_cell(&found.key).zip(state).ok_or_else(|| {
+            CellError::Refused(format!(
+                "etcd's key {:?} was written by another program, or by a newer kvfront",
+                String::from_utf8_lossy(&found.key)
+            ))
+        })
+    }
+
+    /// The entry that tells the collector when to look at a cell. A fenced tombstone has none, because its fence must stay.
+    pub(super) fn due(&self, key: &Key, state: &State) -> Option<Bytes> {
+        let at_ms = match state.value {
+            Some(_) => state.expires_at_ms?,
+            None if key.is_data() && state.fence > 0 => return None,
+            // The next fence of a lock without a cell is the time, which must have passed the last one.
+            None => state
+                .version
+                .time
+                .unix_ms()
+                .max(state.fence)
+                .saturating_add(TOMBSTONE_KEEP_MS),
+        };
+        Some(format!("{}{at_ms:020}/{}", self.due, key.as_text()).into())
+    }
+
+    pub(super) fn due_before(&self, unix_ms: u64) -> RangeRequest {
+        between(self.due.clone().into(), format!("{}{unix_ms:020}", self.due).into())
+    }
+
+    pub(super) fn key_of_due(&self, entry: &[u8]) -> Option<Key> {
+        key_after(entry, self.due.len() + TIME_BYTES)
+    }
+
+    /// A key's entry in the reverse order. The last byte puts it behind the longer keys that begin with it.
+    pub(super) fn reversed(&self, key: &Key) -> Bytes {
+        self.reverse
+            .bytes()
+            .chain(mirrored(key.as_text().as_bytes()))
+            .chain([LAST])
+            .collect()
+    }
+
+    /// Those entries for a reverse scan.
+    pub(super) fn all_reversed(&self, range: &ScanRange) -> RangeRequest {
+        let last = self.reversed(&Key::data(&range.prefix));
+        let after = range
+            .after
+            .as_ref()
+            .map(|after| followed_by(&self.reversed(&Key::data(after)), &[0]));
+        between(
+            last.slice(..last.len() - 1).max(after.unwrap_or_default()),
+            followed_by(&last, &[0]),
+        )
+    }
+
+    pub(super) fn key_of_reversed(&self, entry: &[u8]) -> Option<Key> {
+        key_after(
+            &mirrored(entry.strip_suffix(&[LAST])?).collect::<Vec<_>>(),
+            self.reverse.len(),
+        )
+    }
+}
+
+pub(super) fn encode(state: &State) -> Bytes {
+    postcard::to_extend(state, vec![FORMAT])
+        .expect("a state has nothing that cannot be written")
+        .into()
+}
+
+fn between(key: Bytes, range_end: Bytes) -> RangeRequest {
+    RangeRequest {
+        key,
+        range_end,
+        ..RangeRequest::default()
+    }
+}
+
+fn followed_by(key: &[u8], end: &[u8]) -> Bytes {
+    [key, end].concat().into()
+}
+
+fn mirrored(bytes: &[u8]) -> impl Iterator<Item = u8> {
+    bytes.iter().map(|byte| (LAST - 1).wrapping_sub(*byte))
+}
+
+fn key_after(bytes: &[u8], skipped: usize) -> Option<Key> {
+    Key::from_text(std::str::from_utf8(bytes.get(skipped..)?).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use register::change::{Command, blind_state};
+    use register::{Ballot, RequestId};
+
+    use super::*;
+
+    const NAME: &str = "[\0ab\u{10FFFF}]{0,3}";
+
+    proptest! {
+        #[test]
+        fn ranges_hold_exactly_the_keys_of_their_scan(name in NAME, prefix in NAME, after in NAME, reverse: bool) {
+            let (layout, key) = (Layout::new("n"), Key::data(&name));
+            let is_in = name.starts_with(&prefix) && if reverse { name < after } else { name > after };
+            let range = ScanRange { prefix, after: Some(after), reverse };
+            let holds = |range: RangeRequest, key: Bytes| (range.key..range.range_end).contains(&key);
+            prop_assert_eq!(holds(layout.cells(&range), layout.cell(&key)), is_in);
+            prop_assert!(!reverse || holds(layout.all_reversed(&range), layout.reversed(&key)) == is_in);
+            prop_assert_eq!(layout.key_of_reversed(&layout.reversed(&key)), Some(key));
+        }
+    }
+
+    /// Users have stored these bytes. A change of `State` needs a new format.
+    #[test]
+    fn format_1_stays_as_it_is() {
+        let put = Command::Put {
+            value: "7".into(),
+            ttl_ms: Some(9),
+            fence: None,
+        };
+        let state = State {
+            fence: 5,
+            lineage: Default::default(),
+            ..blind_state(&put, Ballot::from_bytes(3_u128.to_be_bytes()), RequestId(1)).unwrap()
+        };
+        assert_eq!(*encode(&state), [1, 1, 1, b'7', 0, 3, 5, 1, 9, 0]);
+    }
+}

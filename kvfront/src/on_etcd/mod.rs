@@ -1,0 +1,179 @@
+//! The engine for `BACKENDS=etcd://…`. etcd replicates, and [`crate::cells`] runs the operations.
+//!
+//! - `settings`: where etcd is. `layout`: what is stored there. `store`: reads and swaps.
+//! - `scan`, `watch`: the calls on many keys.
+//! - `collection`: expires values and removes tombstones. `health`: `/ready`, `/cluster` and metrics.
+
+mod collection;
+mod health;
+mod layout;
+mod scan;
+mod settings;
+mod store;
+mod watch;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd::Cluster;
+use register::change::{Answer, Command};
+use register::proposer::turns::Change;
+use register::proposer::{Limits, Outcome};
+use service::metrics::Metrics;
+use service::{Shutdown, Tasks};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout};
+
+use self::layout::Layout;
+pub use self::settings::EtcdArgs;
+pub(crate) use self::settings::Target;
+use self::store::Store;
+use crate::admission::Slots;
+use crate::answers::OpError;
+use crate::cells::{CellError, Failure, Operation, RETRY_PAUSE};
+use crate::clocks::Clocks;
+use crate::config::Config;
+use crate::front::{KeyCommand, retry_of};
+use crate::metrics::{FrontMetrics, OpKind};
+use crate::turns::Turns;
+use crate::watch::MAX_WATCHERS;
+
+/// A kvfront's use of etcd.
+pub(crate) struct EtcdEngine {
+    pub(crate) clocks: Arc<Clocks>,
+    pub(crate) slots: Slots,
+    /// The number of members in `BACKENDS`.
+    pub(crate) members: usize,
+    store: Store,
+    metrics: Arc<FrontMetrics>,
+    /// How long an operation may take.
+    patience: Duration,
+    turns: Arc<Turns>,
+    watchers: Arc<Semaphore>,
+    stop: Shutdown,
+}
+
+impl EtcdEngine {
+    /// Starts the background loops. An etcd that is away is no error.
+    pub(crate) fn start(
+        target: Target,
+        config: &Config,
+        clocks: Arc<Clocks>,
+        registry: &Metrics,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
+        let engine = Arc::new(Self {
+            clocks,
+            slots: Slots::new(config.max_concurrent_ops),
+            members: target.members.len(),
+            store: Store {
+                cluster: Cluster::new(target.members, &target.security),
+                layout: Layout::new(&target.namespace),
+            },
+            metrics: Arc::new(FrontMetrics::new(registry)),
+            patience: Duration::from_millis(Limits::default().deadline_ms),
+            turns: Arc::default(),
+            watchers: Arc::new(Semaphore::new(MAX_WATCHERS)),
+            stop: Shutdown::new(),
+        });
+        let gauges = health::Gauges::new(registry);
+        tasks.spawn("quorum", health::MAX_SILENCE, |beat, stop| {
+            Arc::clone(&engine).keep_checking(gauges, beat, stop)
+        });
+        tasks.spawn("collect", Duration::MAX, |beat, stop| {
+            Arc::clone(&engine).keep_collecting(config.collect_every(), beat, stop)
+        });
+        engine
+    }
+
+    /// The copies that a write has when it is answered.
+    pub(crate) fn majority(&self) -> usize {
+        self.members / 2 + 1
+    }
+
+    /// Runs one command to its end.
+    pub(crate) async fn run(&self, command: KeyCommand) -> Outcome {
+        let started = Instant::now();
+        self.metrics.op_started();
+        let outcome = match self.in_turn(&command, started + self.patience).await {
+            Ok(answer) => Outcome::Answered {
+                answer,
+                copies: self.majority(),
+            },
+            Err(Failure {
+                reason,
+                may_take_effect: true,
+            }) => Outcome::Unknown { reason },
+            Err(Failure { reason, .. }) => Outcome::Unavailable {
+                answered: 0,
+                needed: self.majority(),
+                of: self.members,
+                silent: Vec::new(),
+                reason,
+            },
+        };
+        self.metrics
+            .op_done(OpKind::from(&command.command), &outcome, started.elapsed());
+        outcome
+    }
+
+    /// Changes of one key take turns. Side by side, all but one of their swaps would fail, again and again.
+    async fn in_turn(&self, command: &KeyCommand, deadline: Instant) -> Result<Answer, Failure> {
+        let retry = retry_of(command.request, &self.clocks);
+        let is_change = command.command != Command::Get;
+        let not_started = |reason| Failure {
+            reason,
+            may_take_effect: is_change && retry.may_be_repetition(),
+        };
+        self.check_clock().map_err(not_started)?;
+        let _turn = if is_change {
+            let turn = self
+                .turns
+                .wait(
+                    &command.key,
+                    false,
+                    || Change::alone(command.command.clone(), retry),
+                    self.patience,
+                )
+                .await;
+            Some(turn.ok_or_else(|| {
+                not_started(format!(
+                    "other changes of this key were under way for {:?}",
+                    self.patience
+                ))
+            })?)
+        } else {
+            None
+        };
+        Operation::new(command, retry, &self.clocks)
+            .run(&self.store, deadline)
+            .await
+    }
+
+    /// Repeats a read for as long as an operation may take.
+    async fn patiently<T, Read>(&self, read: impl Fn() -> Read) -> Result<T, OpError>
+    where
+        Read: Future<Output = Result<T, etcd::Error>>,
+    {
+        let mut reason = "no answer in time".to_owned();
+        let tries = async {
+            loop {
+                match read().await.map_err(CellError::from) {
+                    Err(CellError::Lost(why)) => {
+                        reason = why;
+                        sleep(RETRY_PAUSE).await;
+                    }
+                    ended => return ended.map_err(|error| error.to_string()),
+                }
+            }
+        };
+        let ended = timeout(self.patience, tries).await;
+        ended.unwrap_or(Err(reason)).map_err(|reason| self.unavailable(reason))
+    }
+}
+
+impl std::fmt::Debug for EtcdEngine {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("EtcdEngine").finish_non_exhaustive()
+    }
+}

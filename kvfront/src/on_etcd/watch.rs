@@ -1,0 +1,189 @@
+//! `GET /watch` on etcd. A revision changes at most one cell, so it is all that a watcher has to remember.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd::messages::{NO_DELETES, WatchCreateRequest};
+use futures_util::Stream;
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+use super::EtcdEngine;
+use crate::answers::OpError;
+use crate::scan::ScanRange;
+use crate::watch::{HEARTBEAT_EVERY, ParsePositionError, event, pipe};
+
+const REOPEN_PAUSE: Duration = Duration::from_millis(100);
+
+/// All changes up to this revision of this cluster were delivered.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Position {
+    cluster: u64,
+    revision: i64,
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "etcd-{:x}-{}", self.cluster, self.revision)
+    }
+}
+
+impl FromStr for Position {
+    type Err = ParsePositionError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let read = || {
+            let (cluster, revision) = text.strip_prefix("etcd-")?.split_once('-')?;
+            Some(Self {
+                cluster: u64::from_str_radix(cluster, 16).ok()?,
+                revision: revision.parse().ok().filter(|revision| *revision >= 0)?,
+            })
+        };
+        read().ok_or(ParsePositionError)
+    }
+}
+
+impl EtcdEngine {
+    /// The events of the keys that begin with `prefix`, after a position or from now on. `None` when too many watch already.
+    pub(crate) async fn watch(
+        self: &Arc<Self>,
+        prefix: String,
+        after: Option<Position>,
+    ) -> Result<Option<impl Stream<Item = Bytes> + use<>>, OpError> {
+        let Ok(slot) = Arc::clone(&self.watchers).try_acquire_owned() else {
+            self.metrics.watch_refused();
+            return Ok(None);
+        };
+        let now = self.position().await?;
+        let (engine, (pieces, events)) = (Arc::clone(self), pipe());
+        self.metrics.watch_opened();
+        tokio::spawn(async move {
+            let range = ScanRange {
+                prefix,
+                after: None,
+                reverse: false,
+            };
+            let mut watcher = Watcher {
+                engine: &engine,
+                range,
+                position: after.unwrap_or(now),
+                pieces: &pieces,
+            };
+            tokio::select! {
+                _ = watcher.run() => {}
+                () = pieces.closed() => {}
+                () = engine.stop.stopped() => {}
+            }
+            engine.metrics.watch_closed();
+            drop(slot);
+        });
+        Ok(Some(events))
+    }
+
+    async fn position(&self) -> Result<Position, OpError> {
+        let header = self.patiently(|| self.store.header()).await?;
+        Ok(Position {
+            cluster: header.cluster_id,
+            revision: header.revision,
+        })
+    }
+}
+
+struct Watcher<'a> {
+    engine: &'a EtcdEngine,
+    range: ScanRange,
+    position: Position,
+    pieces: &'a mpsc::Sender<Bytes>,
+}
+
+impl Watcher<'_> {
+    /// Follows one member after the other.
+    async fn run(&mut self) -> ! {
+        let mut gap = None;
+        loop {
+            self.send_position().await;
+            let Ok(now) = self.engine.position().await else {
+                sleep(self.engine.patience).await;
+                continue;
+            };
+            if now.cluster != self.position.cluster || now.revision < self.position.revision {
+                gap = Some("this position is from another etcd, or from before a restore");
+            }
+            if let Some(reason) = gap {
+                self.position = now;
+                self.engine.metrics.watch_gap("forgotten");
+                self.send("gap", |text| event::gap(text, reason, &now)).await;
+            }
+            gap = self
+                .follow()
+                .await
+                .inspect_err(|error| tracing::debug!(%error, "a watch is opened again"))
+                .ok();
+            sleep(REOPEN_PAUSE).await;
+        }
+    }
+
+    /// Delivers changes until there is a gap, and returns its reason.
+    async fn follow(&mut self) -> Result<&'static str, etcd::Error> {
+        let store = &self.engine.store;
+        let cells = store.layout.cells(&self.range);
+        // A deletion is the put of a tombstone. etcd's own deletes only remove old ones.
+        let request = WatchCreateRequest {
+            key: cells.key,
+            range_end: cells.range_end,
+            start_revision: self.position.revision + 1,
+            progress_notify: true,
+            filters: vec![NO_DELETES],
+            fragment: true,
+        };
+        let mut watch = store.cluster.watch(request).await?;
+        loop {
+            let Ok(answer) = timeout(HEARTBEAT_EVERY, watch.next()).await else {
+                self.send_position().await;
+                continue;
+            };
+            let answer = answer?;
+            if answer.compact_revision > 0 {
+                return Ok("etcd was compacted, and no longer has the changes after this position");
+            }
+            if answer.canceled {
+                return Err(etcd::Error::Lost(answer.cancel_reason));
+            }
+            if let Some(progress) = answer.header.filter(|_| answer.events.is_empty() && !answer.created) {
+                self.position.revision = self.position.revision.max(progress.revision);
+                self.send_position().await;
+            }
+            for found in answer.events.into_iter().filter_map(|event| event.kv) {
+                // A member that was behind when the watch began may report older changes.
+                if found.mod_revision <= self.position.revision {
+                    continue;
+                }
+                let Ok((key, state)) = store.layout.read_cell(&found) else {
+                    return Ok("a key was written by another program");
+                };
+                self.position.revision = found.mod_revision;
+                self.send("change", |text| {
+                    event::change(text, &key, &state, false, &self.position)
+                })
+                .await;
+            }
+        }
+    }
+
+    async fn send_position(&self) {
+        self.send("position", |text| event::position(text, &self.position))
+            .await;
+    }
+
+    /// Waits while the reader is slow. etcd then keeps the changes, until it is compacted.
+    async fn send(&self, kind: &'static str, write: impl FnOnce(&mut String)) {
+        let mut text = String::new();
+        write(&mut text);
+        self.engine.metrics.watch_event(kind);
+        // The task ends when the reader has gone.
+        let _ = self.pieces.send(text.into()).await;
+    }
+}

@@ -1,0 +1,191 @@
+//! What only etcd has, and a comparison of the two engines' answers. The other files run on both where they can.
+
+use etcd::testing::Etcd;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use serde_json::{Value, json};
+
+use crate::support::{Answer, Client, Cluster, eventually, metric};
+
+/// Blanks what differs between any two runs.
+fn blank(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(blank),
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                let is_drawn = ["version", "token", "written"].contains(&name.as_str())
+                    || name.starts_with("expires_")
+                    || name == "fence" && field.as_u64() > Some(9);
+                if is_drawn {
+                    *field = Value::Null;
+                } else {
+                    blank(field);
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+async fn random_calls(client: &Client) -> Vec<Answer> {
+    let (mut dice, mut answers) = (StdRng::seed_from_u64(1), Vec::new());
+    let (mut version, mut token) = (Value::Null, String::new());
+    for _ in 0..600 {
+        let [name, other] = [(); 2].map(|()| *["a", "a\0", "ab", "b/ü", "\u{10FFFF}", ""].choose(&mut dice).unwrap());
+        let (key, other) = (kv_api::encode_key(name), kv_api::encode_key(other));
+        let (value, fence) = (
+            dice.random_range(0..3),
+            dice.random_bool(0.2).then(|| dice.random_range(1..9)),
+        );
+        let mut answer = match dice.random_range(0..12) {
+            0 | 1 => client.get(&format!("/kv/{key}")).await,
+            2 => {
+                client
+                    .put_raw(
+                        &format!("/kv/{key}"),
+                        json!({"value": value, "fence": fence, "ttl_sec": fence.map(|_| 999)}).to_string(),
+                    )
+                    .await
+            }
+            3 => {
+                client
+                    .cas(json!({"key": name, "old": value, "new": 1, "fence": fence}))
+                    .await
+            }
+            4 => client.cas(json!({"key": name, "version": version, "new": value})).await,
+            5 => client.delete(&format!("/kv/{key}")).await,
+            6 => {
+                client
+                    .get(&format!(
+                        "/kv?prefix={key}&after={other}&limit={}&reverse={}",
+                        value + 1,
+                        dice.random_bool(0.5)
+                    ))
+                    .await
+            }
+            7 => {
+                client
+                    .post(&format!("/lock/acquire/{value}?ttl_sec=999"), Value::Null)
+                    .await
+            }
+            8 => {
+                client
+                    .post(&format!("/lock/renew/{value}?ttl_sec=999&token={token}"), Value::Null)
+                    .await
+            }
+            9 => client.post(&format!("/lock/release/{value}"), Value::Null).await,
+            10 => client
+                .post(
+                    "/kv/batch",
+                    json!({"ordered": true, "ops": [{"op": "cas", "key": name, "new": 2}, {"op": "get", "key": "a"}]}),
+                )
+                .await,
+            _ => client.get("/export").await,
+        };
+        version = answer.1["version"].clone();
+        token = answer.1["token"].as_str().map_or(token, str::to_owned);
+        blank(&mut answer.1);
+        answers.push(answer);
+    }
+    answers.push(client.get("/health").await);
+    answers
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_same_calls_get_the_same_answers() {
+    let Some(theirs) = Cluster::on_etcd(&[]).await else {
+        return;
+    };
+    let ours = Cluster::start().await;
+    let (ours, theirs) = tokio::join!(random_calls(&ours.client), random_calls(&theirs.client));
+    for (call, (ours, theirs)) in ours.iter().zip(&theirs).enumerate() {
+        assert_eq!(ours, theirs, "call {call}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
+    let Some(cluster) = Cluster::on_etcd(&["--quota-backend-bytes=4000000"]).await else {
+        return;
+    };
+    let (client, etcd) = (&cluster.client, cluster.etcd.as_ref().unwrap());
+    let mut written = 0;
+    let (status, refusal) = loop {
+        let answer = client
+            .put_raw(
+                "/kv/k",
+                json!({"value": [written + 1, "x".repeat(100_000)]}).to_string(),
+            )
+            .await;
+        if answer.0 != 200 {
+            break answer;
+        }
+        written += 1;
+    };
+    assert!(
+        status == 503 && refusal["outcome"].is_null() && refusal["detail"].to_string().contains("NOSPACE"),
+        "{refusal}"
+    );
+    assert_eq!(client.value("k").await.unwrap()[0], written);
+    eventually("the alarm shows", || async {
+        (metric(client, "etcd_alarm").await == 1).then_some(())
+    })
+    .await;
+    let (_, report) = client.get("/cluster").await;
+    assert_eq!(
+        (&report["engine"], &report["alarms"], &report["nodes"][0]["quota_bytes"]),
+        (&json!("etcd"), &json!(["NOSPACE"]), &json!(4_000_000))
+    );
+
+    for step in [
+        &["compact", "--physical", &written.to_string()][..],
+        &["defrag"],
+        &["alarm", "disarm"],
+    ] {
+        etcd.control(step).unwrap();
+    }
+    client.put("k", json!("again")).await;
+    eventually("the alarm has gone", || async {
+        (metric(client, "etcd_alarm").await == 0).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_needs_rights_only_for_its_namespace() {
+    let Some(mut etcd) = Etcd::new(1) else { return };
+    etcd.start(&["--bcrypt-cost=4"]);
+    let run = |command: &str| etcd.control(&command.split(' ').collect::<Vec<_>>()).unwrap();
+    for command in [
+        "user add root:root",
+        "user add kv:secret",
+        "role add kv",
+        "role grant-permission kv --prefix readwrite /own/",
+        "user grant-role kv kv",
+        "auth enable",
+    ] {
+        run(command);
+    }
+    let front = async |namespace, password| {
+        Client::on(
+            &format!("{}/{namespace}", etcd.backends()),
+            &["--backends-user=kv", "--backends-pass", password],
+        )
+        .await
+    };
+    let client = front("own", "secret").await;
+    client.put("k", json!(1)).await;
+    // This ends the user's tokens.
+    run("--user=root:root user delete kv");
+    run("--user=root:root user add kv:secret");
+    run("--user=root:root user grant-role kv kv");
+    assert_eq!(client.value("k").await, Some(json!(1)));
+    for (namespace, password, why) in [
+        ("other", "secret", "permission denied"),
+        ("own", "wrong", "authentication failed"),
+    ] {
+        let (status, answer) = front(namespace, password).await.get("/kv/k").await;
+        assert!(status == 503 && answer.to_string().contains(why), "{answer}");
+    }
+}

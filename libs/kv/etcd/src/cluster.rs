@@ -1,0 +1,174 @@
+//! All members. Calls go to the leader, which saves a hop, or else to any member that has one.
+
+use std::time::{Duration, Instant};
+
+use futures_util::future::{join, join_all};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::connection::Answers;
+use crate::member::{Health, Member};
+use crate::messages::{Call, StatusRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use crate::{Connection, Error, Security};
+
+const STATUS_EVERY: Duration = Duration::from_millis(200);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(600);
+const METRICS_EVERY: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// A client of a cluster. [`Cluster::follow`] must run beside its calls.
+pub struct Cluster {
+    members: Vec<Member>,
+    health: watch::Sender<Vec<Health>>,
+}
+
+impl Cluster {
+    /// A client of the members at these `host:port`, at least one. It connects nothing yet.
+    #[must_use]
+    pub fn new(addresses: Vec<String>, security: &Security) -> Self {
+        let members: Vec<_> = addresses
+            .into_iter()
+            .map(|address| Member::new(address, security.clone()))
+            .collect();
+        let health = members
+            .iter()
+            .map(|member| Health {
+                url: member.url(),
+                ..Health::default()
+            })
+            .collect();
+        Self {
+            members,
+            health: watch::Sender::new(health),
+        }
+    }
+
+    /// What is known of each member. Updates wait while the result is held.
+    #[must_use]
+    pub fn health(&self) -> watch::Ref<'_, Vec<Health>> {
+        self.health.borrow()
+    }
+
+    /// Keeps the health up to date, for ever.
+    pub async fn follow(&self) {
+        join_all((0..self.members.len()).map(|member| join(self.follow_status(member), self.follow_metrics(member))))
+            .await;
+    }
+
+    async fn follow_status(&self, member: usize) {
+        loop {
+            let status = self.members[member].call(&StatusRequest {}, STATUS_TIMEOUT).await;
+            self.health.send_modify(|all| {
+                let health = &mut all[member];
+                match status {
+                    Ok(status) => {
+                        (health.status, health.answered_at, health.error) = (status, Some(Instant::now()), None)
+                    }
+                    Err(error) => {
+                        if health.error.is_none() {
+                            tracing::warn!(member = health.url, %error, "a member of etcd does not answer");
+                        }
+                        health.error = Some(error);
+                    }
+                }
+            });
+            sleep(STATUS_EVERY).await;
+        }
+    }
+
+    async fn follow_metrics(&self, member: usize) {
+        let mut health = self.health.subscribe();
+        while health.wait_for(|all| all[member].is_up()).await.is_ok() {
+            if let Some((quota, clock)) = self.members[member].quota_and_clock().await {
+                self.health
+                    .send_modify(|all| (all[member].quota_bytes, all[member].clock) = (quota, Some(clock)));
+            }
+            sleep(METRICS_EVERY).await;
+        }
+    }
+
+    /// Sends a request once.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn call<C: Call>(&self, request: &C) -> Result<C::Response, Error> {
+        let member = best(&self.health());
+        self.unless_down(member, self.members[member].call(request, CALL_TIMEOUT))
+            .await
+    }
+
+    /// Begins a watch. It has a connection of its own, so that a slow reader holds up no other call.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn watch(&self, request: WatchCreateRequest) -> Result<Watch<'_>, Error> {
+        let member = best(&self.health());
+        let connection = self.unless_down(member, self.members[member].open()).await?;
+        let answers = timeout(
+            CALL_TIMEOUT,
+            connection.stream(&WatchRequest {
+                create_request: Some(request),
+            }),
+        )
+        .await;
+        let answers = answers.map_err(|late| Error::Lost(late.to_string()))??;
+        Ok(Watch {
+            cluster: self,
+            member,
+            answers,
+            _connection: connection,
+        })
+    }
+
+    /// Gives up waiting for a member once it is down and another one is up.
+    async fn unless_down<T>(&self, member: usize, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        self.unless(|all| !all[member].is_up() && all.iter().any(Health::is_up), call)
+            .await
+    }
+
+    async fn unless<T>(
+        &self,
+        is_futile: impl FnMut(&Vec<Health>) -> bool,
+        call: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let mut health = self.health.subscribe();
+        tokio::select! {
+            biased;
+            answer = call => answer,
+            _ = health.wait_for(is_futile) => Err(Error::Lost("the member is down".to_owned())),
+        }
+    }
+}
+
+/// A leader that is cut off believes in its own term for a while, so the term counts first.
+fn best(all: &[Health]) -> usize {
+    let rank = |health: &Health| {
+        (
+            health.is_up(),
+            health.error.is_none(),
+            health.status.raft_term,
+            health.is_leader(),
+        )
+    };
+    (0..all.len()).max_by_key(|&member| rank(&all[member])).unwrap_or(0)
+}
+
+/// A watch at one member.
+pub struct Watch<'a> {
+    cluster: &'a Cluster,
+    member: usize,
+    answers: Answers,
+    _connection: Connection,
+}
+
+impl Watch<'_> {
+    /// The next answer, however long that takes. Cancel-safe.
+    ///
+    /// # Errors
+    /// The watch has ended, also because its member is down. A connection may die without a sign.
+    pub async fn next(&mut self) -> Result<WatchResponse, Error> {
+        self.cluster
+            .unless(|all| !all[self.member].is_up(), self.answers.next())
+            .await
+    }
+}

@@ -1,0 +1,208 @@
+//! gRPC over one HTTP/2 connection. Callers set the time limits.
+
+use std::sync::Arc;
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use h2::client::SendRequest;
+use http::header::{CONTENT_TYPE, TE};
+use http::uri::{Authority, PathAndQuery, Scheme};
+use http::{HeaderMap, HeaderValue, Request, Uri, Version};
+use percent_encoding::percent_decode;
+use prost::Message;
+use tls::{Stream, Tls};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+
+use crate::Error;
+use crate::messages::{AuthenticateRequest, Call};
+
+/// The flow-control window. A page of 1,000 values needs no second round trip.
+const WINDOW_BYTES: u32 = 8 << 20;
+const MESSAGE_MAX_BYTES: usize = 48 << 20;
+/// gRPC's prefix of a message: a flag for compression, and the length.
+const PREFIX_BYTES: usize = 5;
+
+/// How to get in. The default is plain HTTP/2 without a user.
+#[derive(Clone, Default)]
+pub struct Security {
+    /// For members that speak TLS.
+    pub tls: Option<Tls>,
+    /// User and password.
+    pub login: Option<(String, String)>,
+}
+
+/// A connection to one member. Clones share it, and it is cut when the last one is dropped.
+#[derive(Debug, Clone)]
+pub struct Connection {
+    send: SendRequest<Bytes>,
+    scheme: Scheme,
+    address: Authority,
+    token: Option<HeaderValue>,
+    traffic: Arc<JoinSet<Result<(), h2::Error>>>,
+}
+
+impl Connection {
+    /// Connects to `host:port` and logs in.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`], or the member's refusal of the user.
+    pub async fn open(address: &str, security: &Security) -> Result<Self, Error> {
+        let connected = Self::connect(address, security.tls.as_ref()).await;
+        let mut connection = connected.map_err(|error| Error::Unreachable(format!("{address}: {error}")))?;
+        if let Some((name, password)) = security.login.clone() {
+            let answer = connection.call(&AuthenticateRequest { name, password }).await?;
+            let mut token = HeaderValue::try_from(answer.token).map_err(unreadable)?;
+            token.set_sensitive(true);
+            connection.token = Some(token);
+        }
+        Ok(connection)
+    }
+
+    async fn connect(address: &str, tls: Option<&Tls>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
+        let socket = TcpStream::connect(address).await?;
+        socket.set_nodelay(true)?;
+        let address: Authority = address.parse()?;
+        let (scheme, stream) = match tls {
+            Some(tls) => (Scheme::HTTPS, tls.connect_http2(socket, address.host()).await?),
+            None => (Scheme::HTTP, Stream::Plain(socket)),
+        };
+        let (send, traffic) = h2::client::Builder::new()
+            .initial_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(WINDOW_BYTES)
+            .enable_push(false)
+            .handshake(stream)
+            .await?;
+        Ok(Self {
+            send,
+            scheme,
+            address,
+            token: None,
+            traffic: Arc::new(JoinSet::from_iter([traffic])),
+        })
+    }
+
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.traffic, &other.traffic)
+    }
+
+    /// One request and its answer.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn call<C: Call>(&self, request: &C) -> Result<C::Response, Error> {
+        let mut answers = self
+            .start(C::PATH, request.needs_leader(), framed(request), true)
+            .await?;
+        let answer = answers.next().await?;
+        // The status comes last.
+        while answers.read_more().await? {}
+        Ok(answer)
+    }
+
+    /// One request and its stream of answers.
+    pub(crate) async fn stream<C: Call>(&self, request: &C) -> Result<Answers, Error> {
+        self.start(C::PATH, request.needs_leader(), framed(request), false)
+            .await
+    }
+
+    async fn start(
+        &self,
+        path: &'static str,
+        needs_leader: bool,
+        message: Bytes,
+        is_last: bool,
+    ) -> Result<Answers, Error> {
+        let uri = Uri::builder()
+            .scheme(self.scheme.clone())
+            .authority(self.address.clone())
+            .path_and_query(PathAndQuery::from_static(path));
+        let mut request = Request::post(uri.build().map_err(unreadable)?)
+            .version(Version::HTTP_2)
+            .header(CONTENT_TYPE, "application/grpc")
+            .header(TE, "trailers");
+        if needs_leader {
+            request = request.header("hasleader", "true");
+        }
+        if let Some(token) = &self.token {
+            request = request.header("token", token);
+        }
+        let unsent = |error: h2::Error| Error::Unreachable(format!("{}: {error}", self.address));
+        let mut send = self.send.clone().ready().await.map_err(unsent)?;
+        let (answer, mut requests) = send
+            .send_request(request.body(()).map_err(unreadable)?, false)
+            .map_err(unsent)?;
+        requests.send_data(message, is_last)?;
+        let (head, body) = answer.await?.into_parts();
+        Ok(Answers {
+            head: head.headers,
+            body,
+            buffer: BytesMut::new(),
+            _requests: requests,
+        })
+    }
+}
+
+/// The answers to one request.
+#[derive(Debug)]
+pub(crate) struct Answers {
+    head: HeaderMap,
+    body: h2::RecvStream,
+    buffer: BytesMut,
+    _requests: h2::SendStream<Bytes>,
+}
+
+impl Answers {
+    /// The next answer. Cancel-safe.
+    pub(crate) async fn next<M: Message + Default>(&mut self) -> Result<M, Error> {
+        loop {
+            if let Some([_, length @ ..]) = self.buffer.first_chunk::<PREFIX_BYTES>() {
+                let length = u32::from_be_bytes(*length) as usize;
+                if length > MESSAGE_MAX_BYTES {
+                    return Err(Error::TooLarge);
+                }
+                if self.buffer.len() >= PREFIX_BYTES + length {
+                    self.buffer.advance(PREFIX_BYTES);
+                    return M::decode(self.buffer.split_to(length).freeze()).map_err(unreadable);
+                }
+            }
+            if !self.read_more().await? {
+                return Err(Error::Lost("it has ended the call".to_owned()));
+            }
+        }
+    }
+
+    /// False at a successful end.
+    async fn read_more(&mut self) -> Result<bool, Error> {
+        if let Some(chunk) = self.body.data().await.transpose()? {
+            self.body.flow_control().release_capacity(chunk.len())?;
+            self.buffer.extend_from_slice(&chunk);
+            return Ok(true);
+        }
+        // An error may consist of headers only.
+        let trailers = self.body.trailers().await?;
+        let field = |name| trailers.as_ref().unwrap_or(&self.head).get(name);
+        match field("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok()) {
+            Some(0) => Ok(false),
+            Some(code) => {
+                let message = percent_decode(field("grpc-message").map_or(b"", HeaderValue::as_bytes))
+                    .decode_utf8_lossy()
+                    .into_owned();
+                Err(Error::Status { code, message })
+            }
+            None => Err(unreadable("it has no grpc-status")),
+        }
+    }
+}
+
+fn framed(message: &impl Message) -> Bytes {
+    let length = message.encoded_len();
+    let mut framed = BytesMut::with_capacity(PREFIX_BYTES + length);
+    framed.put_u8(0);
+    framed.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
+    message.encode_raw(&mut framed);
+    framed.freeze()
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Error {
+    Error::Lost(format!("a message cannot be read: {error}"))
+}

@@ -1,0 +1,60 @@
+//! Why a call failed.
+
+/// gRPC's codes for what would fail again: invalid argument, permission denied, resource exhausted, failed precondition, data loss.
+const LASTING: [u8; 5] = [3, 7, 8, 9, 15];
+const UNAUTHENTICATED: u8 = 16;
+
+/// Why a call failed. Unless it is [`Error::Unreachable`], it may have taken effect.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// Nothing was sent.
+    #[error("etcd cannot be reached: {0}")]
+    Unreachable(String),
+    /// The connection broke, or the answer did not come in time. The call may still take effect later.
+    #[error("no answer from etcd: {0}")]
+    Lost(String),
+    /// The member has answered with an error.
+    #[error("{message}")]
+    Status {
+        /// gRPC's code.
+        code: u8,
+        /// The member's words.
+        message: String,
+    },
+    /// The answer is longer than this client reads.
+    #[error("etcd's answer is too large")]
+    TooLarge,
+}
+
+impl Error {
+    /// Whether the call has ended, and sending it again would not help.
+    #[must_use]
+    pub fn is_lasting(&self) -> bool {
+        matches!(self, Self::Status { code, .. } if LASTING.contains(code)) && !self.needs_new_connection()
+    }
+
+    /// Whether the quota is used up. The write that raises this alarm gets the error although it was done.
+    #[must_use]
+    pub fn is_no_space(&self) -> bool {
+        matches!(self, Self::Status { message, .. } if message.contains("database space exceeded"))
+    }
+
+    /// Whether the connection or its token is of no further use. Tokens expire, and end when a user or role changes.
+    pub(crate) fn needs_new_connection(&self) -> bool {
+        match self {
+            Self::Unreachable(_) | Self::Lost(_) => true,
+            Self::Status { code, message } => {
+                *code == UNAUTHENTICATED
+                    || message.contains("auth store is old")
+                    || message.contains("revision in header is old")
+            }
+            Self::TooLarge => false,
+        }
+    }
+}
+
+impl From<h2::Error> for Error {
+    fn from(error: h2::Error) -> Self {
+        Self::Lost(error.to_string())
+    }
+}

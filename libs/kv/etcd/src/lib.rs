@@ -1,0 +1,18 @@
+//! A small client of etcd's v3 API (3.4 or newer). The crate `etcd-client` would bring tonic, and needs `protoc` to build.
+//!
+//! - [`messages`]: the requests and answers that we use.
+//! - [`Connection`]: gRPC with one member.
+//! - [`Cluster`]: follows the health of all members, and sends each call to the best one. It never sends a call twice.
+
+mod cluster;
+mod connection;
+mod error;
+mod member;
+pub mod messages;
+#[cfg(feature = "testing")]
+pub mod testing;
+
+pub use cluster::{Cluster, Watch};
+pub use connection::{Connection, Security};
+pub use error::Error;
+pub use member::Health;

@@ -1,0 +1,77 @@
+//! `dronedispatch backup` and `restore`.
+
+use std::time::Duration;
+
+use kv_client::{Kv, Put, PutOptions, op};
+use serde_json::{Value, json};
+
+use crate::process::dronedispatch;
+use crate::system::{KvCluster, Options, System, all_delivered, etcd, id_of, order, turn};
+
+async fn own_keys(kv: &Kv) -> Vec<(String, Value)> {
+    kv.scan_all("own:", 10_000)
+        .await
+        .expect("a scan")
+        .into_good()
+        .map(|item| (item.key, item.value))
+        .collect()
+}
+
+/// With etcd installed the backup also changes the engine.
+#[tokio::test]
+async fn a_backup_with_orders_in_flight_and_a_dead_node_restores_into_an_empty_cluster() {
+    let _turn = turn().await;
+    let (mut old, folder) = (
+        System::start(Options::default()).await,
+        tempfile::tempdir().expect("a folder"),
+    );
+    let (kv, file) = (old.kv.client(), folder.path().join("backup").display().to_string());
+    for page in 0..3 {
+        let puts = (0..400).map(|n| op::put(format!("own:{page}/ü {n}"), &json!([n, null])).expect("JSON"));
+        kv.batch(puts.collect(), false).await.expect("a batch");
+    }
+    let fenced = |fence| PutOptions {
+        ttl: Some(Duration::from_secs(900)),
+        fence: Some(fence),
+    };
+    kv.put_with("a", &Value::Null, fenced(7)).await.expect("a put");
+    let mut ids = Vec::new();
+    for n in 0..6 {
+        ids.push(id_of(old.order(&order(n), None).await).await);
+    }
+    // As if this order had ended between the reads of its record and of its entry.
+    old.dispatcher.kill();
+    kv.delete(&format!("open:{}", ids[5])).await.expect("a delete");
+    old.kv.stores[1].kill();
+    dronedispatch(&["backup", &file, "--url", &old.kv.front.url()])
+        .await
+        .expect("a backup");
+    let refusal = dronedispatch(&["restore", &file, "--url", &old.kv.front.url()])
+        .await
+        .expect_err("it has keys");
+    assert!(refusal.contains("expected an empty one"), "{refusal}");
+
+    let etcd = etcd();
+    let backends = etcd.as_ref().map(etcd::testing::Etcd::backends);
+    let new = KvCluster::start_with(backends.as_deref().map(|list| ("BACKENDS", list)).as_slice()).await;
+    dronedispatch(&["restore", &file, "--url", &new.front.url()])
+        .await
+        .expect("a restore");
+    let restored = own_keys(&new.client()).await;
+    assert!(restored.len() == 1_200 && restored == own_keys(&kv).await);
+    let end = async |kv: &Kv| {
+        kv.export("").await.expect("a page").items[0]
+            .expires_at_ms
+            .expect("an end")
+    };
+    assert!(end(&new.client()).await.abs_diff(end(&kv).await) < 5_000);
+    assert_eq!(
+        new.client().put_with("a", &1, fenced(6)).await,
+        Ok(Put::FenceTooLow { seen: 7 })
+    );
+
+    let services = [&old.gateways[0], &old.dispatcher, &old.drones[0]]
+        .map(|service| service.another_with(&[("KV_URL", &new.front.url())]));
+    drop(old);
+    all_delivered(&new.http, &services[0].url(), &ids, Duration::from_secs(90)).await;
+}

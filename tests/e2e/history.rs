@@ -1,0 +1,161 @@
+//! Ended orders go to PostgreSQL and leave the KV, while the gateway that moves them is killed again and again.
+
+use std::process::Command;
+use std::time::Duration;
+
+use kv_client::{OpResult, op};
+use serde_json::{Value, json};
+
+use crate::process::{Process, wait_until};
+use crate::system::{KvCluster, body, client, delivery, order, send, turn};
+
+const ORDERS: u32 = 10_000;
+const KILLS: u32 = 20;
+const WITHIN: Duration = Duration::from_secs(90);
+
+fn id(n: u32) -> String {
+    format!("01900000-{n:04x}-7000-8000-000000000000")
+}
+
+fn rows(url: &str) -> u32 {
+    let output = Command::new("psql")
+        .args([url, "-Atc", "SELECT count(*) FROM deliveries"])
+        .output()
+        .expect("psql");
+    String::from_utf8_lossy(&output.stdout).trim().parse().unwrap_or(0)
+}
+
+async fn counts(gateway: &Process) -> Value {
+    let mut counts = Value::Null;
+    wait_until(WITHIN, "the counts are complete", async || {
+        counts = body(send(client().get(format!("{}/stats", gateway.url()))).await).await["deliveries"].take();
+        counts["complete"] == true
+    })
+    .await;
+    counts
+}
+
+#[tokio::test]
+async fn each_order_becomes_one_row_and_no_key_and_is_answered_as_before() {
+    let _turn = turn().await;
+    let Some(server) = jobs::testing::Server::shared() else {
+        return;
+    };
+    let (cluster, url) = (KvCluster::start().await, server.new_database());
+    let (kv, http) = (cluster.client(), &cluster.http);
+    let plain = Process::server(
+        "gateway",
+        &[("KV_URL", &cluster.front.url()), ("RABBIT_URL", "amqp://127.0.0.1:1")],
+    );
+    let place = async |gateway: &Process, key| {
+        send(
+            http.post(format!("{}/deliveries", gateway.url()))
+                .header("Idempotency-Key", key)
+                .json(&order(1)),
+        )
+        .await
+    };
+    let cancel = async |gateway: &Process, id: &str| {
+        send(http.delete(format!("{}/deliveries/{id}", gateway.url())))
+            .await
+            .status()
+    };
+    let real = body(place(&plain, "real").await).await;
+    let old = |id: &str, note: &str| {
+        let mut record = real.clone();
+        let end = json!({"id": id, "status": "delivered", "timestamp": 1.7e9, "delivered_at": 1_700_000_060.123_456_7, "note": note});
+        record
+            .as_object_mut()
+            .expect("a record")
+            .extend(end.as_object().cloned().expect("fields"));
+        record
+    };
+    let note = "'); -- \\u0000 ü";
+    let ids: Vec<_> = (1..ORDERS)
+        .map(id)
+        .chain([real["id"].as_str().expect("an id").to_owned()])
+        .collect();
+    for ids in ids.chunks(250) {
+        let puts = || {
+            ids.iter()
+                .map(|id| op::put(format!("delivery:{id}"), &old(id, note)).expect("JSON"))
+                .collect()
+        };
+        wait_until(WITHIN, "they are written", async || {
+            kv.batch(puts(), false)
+                .await
+                .is_ok_and(|all| all.iter().all(OpResult::is_done))
+        })
+        .await;
+    }
+    let unfit = format!("delivery:{}", id(0));
+    kv.put(&unfit, &old(&id(0), "\0")).await.expect("a put");
+    wait_until(WITHIN, "all are counted", async || {
+        counts(&plain).await["delivered"] == ORDERS + 1
+    })
+    .await;
+    let before = counts(&plain).await;
+
+    let mut gateway = plain.another_with(&[("ARCHIVE_URL", &url), ("KEEP_DELIVERED_HOURS", "26")]);
+    for kill in 1..=KILLS {
+        // In turn: when a page has just been counted, and while it is being deleted.
+        let reached = kill * ORDERS / (KILLS + 1);
+        wait_until(WITHIN, "the sweep goes on", async || match kill % 2 {
+            0 => cluster.get(&format!("delivery:{}", id(reached))).await.is_none(),
+            _ => {
+                cluster.get("stats:deliveries:removed").await.unwrap_or_default()["delivered"].as_u64()
+                    >= Some(reached.into())
+            }
+        })
+        .await;
+        gateway.start_again();
+    }
+    let is_swept = async || {
+        kv.scan_all::<Value>("delivery:", 2)
+            .await
+            .is_ok_and(|left| left.into_good().map(|item| item.key).eq([unfit.clone()]))
+    };
+    wait_until(WITHIN, "only the record that fits no table is left", is_swept).await;
+    assert_eq!(rows(&url), ORDERS);
+    assert_eq!((counts(&gateway).await, counts(&plain).await), (before.clone(), before));
+    for id in ids.iter().step_by(99) {
+        assert_eq!(delivery(http, &gateway.url(), id).await, old(id, note));
+    }
+    let repeated = place(&gateway, "real").await;
+    assert_eq!(
+        (repeated.status().as_u16(), body(repeated).await["status"].as_str()),
+        (200, Some("delivered"))
+    );
+    for (id, status) in [
+        (id(1), 409),
+        (id(ORDERS), 404),
+        (id(10).to_uppercase(), 404),
+        ("'".to_owned(), 404),
+    ] {
+        assert_eq!(cancel(&gateway, &id).await, status, "{id}");
+    }
+
+    // A young order is copied at once, and stays in the KV.
+    let young = body(place(&gateway, "young").await).await["id"]
+        .as_str()
+        .expect("an id")
+        .to_owned();
+    assert_eq!(cancel(&gateway, &young).await, 200);
+    wait_until(WITHIN, "it is copied", async || rows(&url) == ORDERS + 1).await;
+
+    // Without its database a gateway accepts orders, deletes nothing, and does not deny old ones.
+    drop(gateway);
+    kv.put(&unfit, &old(&id(0), note)).await.expect("a put");
+    let alone = plain.another_with(&[
+        ("ARCHIVE_URL", &format!("{url}_missing")),
+        ("KEEP_DELIVERED_HOURS", "26"),
+    ]);
+    assert_eq!(
+        (
+            place(&alone, "alone").await.status().as_u16(),
+            cancel(&alone, &id(1)).await.as_u16()
+        ),
+        (201, 503)
+    );
+    assert!(cluster.get(&unfit).await.is_some() && cluster.get(&format!("delivery:{young}")).await.is_some());
+}

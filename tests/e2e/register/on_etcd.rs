@@ -1,0 +1,136 @@
+//! Two kvfronts on three members of etcd, of which one at a time is killed, paused or cut off. A watcher must see every write in order.
+//!
+//! `ETCD_FAULT_SEC=30` makes each fault last that long, and hits a follower as well as the leader.
+
+use std::sync::{Arc, RwLock};
+use std::time::{Duration, Instant};
+
+use etcd::testing::Etcd;
+use kv_client::{Kv, Options, WatchEvent};
+use serde_json::Value;
+use tokio::task::block_in_place;
+
+use super::load::Load;
+use super::proxy::{Proxy, Wire};
+use super::{LONG_FAULT, QUIET, report};
+use crate::process::{Process, wait_until};
+use crate::system::turn;
+
+const WITHIN: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    Killed,
+    Paused,
+    CutFromMembers,
+    CutFromClients,
+    AnswersLost,
+}
+
+/// Waits until all members are up, and returns the leader.
+async fn leader(kv: &Kv) -> usize {
+    let mut leader = None;
+    wait_until(WITHIN, "all members are up", async || {
+        let view: Value = serde_json::from_str(kv.cluster().await.expect("an answer").get()).expect("JSON");
+        leader = (0..3).find(|&member| view["nodes"][member]["leader"] == true);
+        view["up"] == 3 && leader.is_some()
+    })
+    .await;
+    leader.expect("it was found")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn one_member_at_a_time_is_killed_paused_or_cut_off() {
+    let _turn = turn().await;
+    let Some(mut etcd) = Etcd::new(3) else { return };
+    let (mut clients, mut peers) = (Vec::new(), Vec::new());
+    for member in &mut etcd.members {
+        clients.push(Proxy::start(member.client).await);
+        peers.push(Proxy::start(member.peer).await);
+        member.advertised = peers[peers.len() - 1].addr;
+    }
+    block_in_place(|| etcd.start(&[]));
+    let backends: Vec<_> = clients.iter().map(|proxy| format!("etcd://{}", proxy.addr)).collect();
+    let fronts = [(); 2].map(|()| Process::server("kvfront", &[("BACKENDS", &backends.join(","))]));
+    let kv = Kv::new(&fronts[0].url(), Options::default()).expect("a URL");
+    leader(&kv).await;
+    let mut watch = kv.watch("watched");
+    watch.next().await.expect("its first event");
+    let (load, begun) = (
+        Load::start(
+            &Arc::new(RwLock::new(fronts.iter().map(Process::url).collect())),
+            "etcd",
+            24,
+        ),
+        Instant::now(),
+    );
+
+    let long = std::env::var("ETCD_FAULT_SEC")
+        .ok()
+        .map(|sec| Duration::from_secs(sec.parse().expect("ETCD_FAULT_SEC: seconds")));
+    for (offset, role) in ["leader", "follower"]
+        .into_iter()
+        .enumerate()
+        .take(1 + usize::from(long.is_some()))
+    {
+        for fault in [
+            Fault::Killed,
+            Fault::Paused,
+            Fault::CutFromMembers,
+            Fault::CutFromClients,
+            Fault::AnswersLost,
+        ] {
+            let victim = (leader(&kv).await + offset) % 3;
+            load.go_on(QUIET).await;
+            load.watch_gaps();
+            match fault {
+                Fault::Killed => etcd.members[victim].kill(),
+                Fault::Paused => etcd.members[victim].signal("STOP"),
+                // A member sends its messages over connections that the others have opened. So nobody hears it any more.
+                Fault::CutFromMembers => peers[victim].set(Wire::CUT),
+                Fault::CutFromClients => clients[victim].set(Wire::CUT),
+                Fault::AnswersLost => clients[victim].set(Wire::NO_ANSWERS),
+            }
+            tokio::join!(load.go_on(long.unwrap_or(LONG_FAULT)), is_told(&kv, &mut watch));
+            report(&format!(
+                "{role} {fault:?}: the longest time without an answer was {:?}",
+                load.longest_gap(&[0, 1])
+            ));
+            peers[victim].set(Wire::WHOLE);
+            clients[victim].set(Wire::WHOLE);
+            etcd.spawn(&[]);
+            etcd.members[victim].signal("CONT");
+        }
+    }
+    leader(&kv).await;
+    load.go_on(QUIET).await;
+    let took = begun.elapsed();
+    let summary = load.stop().await.unwrap_or_else(|wrong| panic!("{wrong}"));
+    report(&format!("in {took:?}: {summary}"));
+    assert!(summary.count("ok") > 0, "nothing was answered");
+}
+
+/// Writes succeed during the fault, and the watcher hears of each.
+async fn is_told(kv: &Kv, watch: &mut kv_client::Watch) {
+    let mut versions = Vec::new();
+    wait_until(WITHIN, "five writes succeed", async || {
+        versions.extend(kv.put("watched", &0).await);
+        versions.len() == 5
+    })
+    .await;
+    for version in versions {
+        loop {
+            match tokio::time::timeout(WITHIN, watch.next())
+                .await
+                .expect("an event in time")
+                .expect("an unbroken stream")
+            {
+                WatchEvent::Change(change) if change.version == version => break,
+                // A write with an unknown outcome may lie in between.
+                WatchEvent::Change(change) => assert!(change.version.0 < version.0, "{version:?} was missed"),
+                WatchEvent::Gap { reason } => panic!("{reason}"),
+                WatchEvent::Alive => {}
+            }
+        }
+    }
+}
