@@ -151,7 +151,7 @@ services:
     environment: &kvfront_environment
       <<: [*common, *door, *traces]
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${KVFRONT_PORT:-9000}
-      BACKENDS: kvstore_a=http://kvstore_a:9000,kvstore_b=http://kvstore_b:9000,kvstore_c=http://kvstore_c:9000
+      BACKENDS: ${KV_BACKENDS:-kvstore_a=http://kvstore_a:9000,kvstore_b=http://kvstore_b:9000,kvstore_c=http://kvstore_c:9000}
       RF:
       READ_REPAIR:
       HINT_FLUSH_SEC:
@@ -198,6 +198,7 @@ services:
       TILE_URL:
       TILE_ATTRIBUTION:
       ARCHIVE_URL:
+      CA_FILE: # a file in the container
       KEEP_DELIVERED_HOURS:
       LB_STATUS_URL: http://lb:8080
       RABBIT_MANAGEMENT_URL: http://rabbitmq:15672
@@ -403,6 +404,33 @@ services:
     depends_on:
       lb: { condition: service_healthy }
 
+  # etcd as the KV's engine, when asked for (docs/etcd.md):
+  #   KV_BACKENDS=etcd://etcd_a,etcd_b,etcd_c docker compose --profile etcd up -d --build --scale gateway=3
+  etcd_a: &etcd
+    <<: *hardened
+    build: { context: deploy/etcd, network: host }
+    profiles: [etcd]
+    restart: unless-stopped
+    mem_limit: ${ETCD_MEMORY:-1g}
+    logging: *logging
+    environment:
+      ETCD_DATA_DIR: /data
+      ETCD_INITIAL_CLUSTER: a=http://etcd_a:2380,b=http://etcd_b:2380,c=http://etcd_c:2380
+      ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
+      ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
+      ETCD_AUTO_COMPACTION_RETENTION: 5m
+      ETCD_PRE_VOTE: "true"
+    command: etcd --name a --advertise-client-urls http://etcd_a:2379 --initial-advertise-peer-urls http://etcd_a:2380
+    volumes: ["etcd_a_data:/data"]
+  etcd_b:
+    <<: *etcd
+    command: etcd --name b --advertise-client-urls http://etcd_b:2379 --initial-advertise-peer-urls http://etcd_b:2380
+    volumes: ["etcd_b_data:/data"]
+  etcd_c:
+    <<: *etcd
+    command: etcd --name c --advertise-client-urls http://etcd_c:2379 --initial-advertise-peer-urls http://etcd_c:2380
+    volumes: ["etcd_c_data:/data"]
+
   # A database for ended orders, when asked for: docs/history.md
   postgres:
     <<: *hardened
@@ -474,6 +502,9 @@ services:
 volumes:
   distributor_data:
   workflow_data:
+  etcd_a_data:
+  etcd_b_data:
+  etcd_c_data:
   postgres_data:
   prometheus_data:
   grafana_data:

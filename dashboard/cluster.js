@@ -75,6 +75,7 @@ function showKv({ says, error }, at) {
   setText(byId("cluster-error"), error ? t("cluster.silentKv", { why: error }) : "");
   setAttribute(view, "data-kv", error ? "away" : says.status);
   if (!says) return;
+  says.engine ??= "kvstore"; // an older kvfront
   const nodes = says.nodes.map((node) => ({ ...node, shown: shownState(node) }));
   kvRates.add(at, says.incarnation, says.counters);
   showEngine(says);

@@ -1,10 +1,10 @@
-# The simulated fleet. Two at a time would fly every drone twice. Remove it when you have your own drones.
+# The simulated fleet. A StatefulSet never runs two, which would fly every drone twice. Remove it when you have your own drones.
 apiVersion: apps/v1
-kind: Deployment
+kind: StatefulSet
 metadata: { name: drone-sim }
 spec:
   replicas: 1
-  strategy: { type: Recreate }
+  serviceName: drone-sim
   selector: { matchLabels: { app: drone-sim } }
   template:
     metadata: { labels: { app: drone-sim } }

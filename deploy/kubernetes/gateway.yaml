@@ -4,6 +4,7 @@ kind: Deployment
 metadata: { name: gateway }
 spec:
   replicas: 2
+  minReadySeconds: 40 # until DNS caches have its new address
   selector: { matchLabels: { app: gateway } }
   template:
     metadata: { labels: { app: gateway } }

@@ -4,6 +4,7 @@ kind: StatefulSet
 metadata: { name: kvfront }
 spec:
   replicas: 2
+  minReadySeconds: 40 # until DNS caches have its new address
   serviceName: kvfront
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: kvfront } }

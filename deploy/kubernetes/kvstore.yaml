@@ -4,6 +4,7 @@ kind: StatefulSet
 metadata: { name: kvstore }
 spec:
   replicas: 3
+  minReadySeconds: 40 # until DNS caches have its new address
   serviceName: kvstore
   podManagementPolicy: Parallel # one node alone is never admitted
   selector: { matchLabels: { app: kvstore } }

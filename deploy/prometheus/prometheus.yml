@@ -14,6 +14,7 @@ scrape_configs:
     dns_sd_configs: [{ names: [gateway], type: A, port: 8000, refresh_interval: 10s }]
   - job_name: lb
     static_configs: [{ targets: ["lb:8080"] }]
+    dns_sd_configs: [{ names: [lb_2], type: A, port: 8080, refresh_interval: 10s }]
   - job_name: dispatcher
     static_configs: [{ targets: ["dispatcher:8100"] }]
   - job_name: distributor

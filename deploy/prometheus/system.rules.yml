@@ -57,6 +57,20 @@ groups:
         annotations:
           summary: 'hints wait although every node is up'
           description: 'kvfront''s log says why they cannot be handed over.'
+      - alert: EtcdAlarm
+        expr: 'max by (alarm) (kvfront_etcd_alarm) == 1'
+        for: 0s
+        labels: { severity: page }
+        annotations:
+          summary: 'etcd has raised {{ $labels.alarm }}'
+          description: 'It takes no writes: docs/etcd.md, "Health".'
+      - alert: EtcdNearlyFull
+        expr: 'max by (node) (kvfront_etcd_db_bytes / kvfront_etcd_quota_bytes) > 0.8'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.node }} uses {{ $value | humanizePercentage }} of its quota'
+          description: 'Compact and defragment it, and set --auto-compaction-retention: docs/etcd.md.'
       - alert: CommitsFail
         expr: 'increase(kvstore_commit_failures_total[5m]) > 0'
         for: 0s

@@ -16,6 +16,9 @@
 //! - `history`: archives and removes ended orders
 //! - `page`: the dashboard's files; `openapi`: the description of the API
 
+// For `json!` with all fields of an order, in `openapi`.
+#![recursion_limit = "256"]
+
 mod app;
 mod cancel;
 mod clock;

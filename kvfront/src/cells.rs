@@ -178,7 +178,7 @@ impl<'a> Operation<'a> {
             self.open_swaps += 1;
             return Err("the key no longer remembers whether an earlier attempt took effect".to_owned());
         }
-        self.checked = Some(newest.unwrap_or(ago(remembered_ms / 2)));
+        self.checked = self.checked.or(Some(ago(remembered_ms / 2))).max(newest);
 
         let mut applied = change::apply(command, state, ballot, self.retry.request());
         if let Some(next) = &mut applied.next {

@@ -93,6 +93,13 @@ impl Clocks {
     }
 }
 
+/// What to do about a wall clock that was ahead and was mended, which the nodes go on refusing.
+pub(crate) fn set_back_error(ahead_ms: u64) -> String {
+    format!(
+        "this machine's clock was set back, and the versions drawn before are {ahead_ms} ms ahead of it; restart this kvfront"
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;

@@ -26,12 +26,13 @@ const TABLES: Migrations = Migrations(&["
     CREATE TABLE public.deliveries (id uuid PRIMARY KEY, status text NOT NULL, ended_at timestamptz NOT NULL, record jsonb NOT NULL);
     CREATE INDEX deliveries_ended_at ON public.deliveries (ended_at);
     CREATE TABLE progress (name text PRIMARY KEY, id text NOT NULL)"]);
+/// An order may end a second time after the restore of a backup. Its first end stays.
 const UPSERT: &str = "
     INSERT INTO public.deliveries AS stored (id, status, ended_at, record)
     SELECT (item->>0)::uuid, item->1->>'status', to_timestamp((item->>2)::float8), item->1
     FROM jsonb_array_elements($1::text::jsonb) AS items (item)
     ON CONFLICT (id) DO UPDATE SET status = excluded.status, ended_at = excluded.ended_at, record = excluded.record
-    WHERE stored.record <> excluded.record";
+    WHERE stored.record <> excluded.record AND excluded.ended_at <= stored.ended_at";
 /// Longest wait of a background loop for the database.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The year 9999, in Unix seconds.

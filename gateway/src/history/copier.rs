@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kv_client::{Change, Kv};
 use service::{Heartbeat, Shutdown};
@@ -16,6 +16,8 @@ use crate::clock::{Clock, id_at};
 use crate::idempotency::REMEMBER_FOR;
 
 const COPY_EVERY: Duration = Duration::from_secs(1);
+/// Records are also read again this often, so that a gap never means reading more than two days of them.
+const CATCH_UP_EVERY: Duration = Duration::from_hours(12);
 /// Most bytes of records that wait. Further ones are read from the KV later.
 const WAITING_MAX_BYTES: usize = 16 << 20;
 
@@ -72,7 +74,7 @@ impl Copier {
     /// Copies until `shutdown`.
     pub(crate) async fn run(self: Arc<Self>, beat: Heartbeat, shutdown: Shutdown) {
         beat.ok();
-        let mut is_failing = false;
+        let (mut is_failing, mut read_at) = (false, Instant::now());
         while let Some(copied) = shutdown.token().run_until_cancelled(self.copy()).await {
             match &copied {
                 Ok(()) => beat.ok(),
@@ -85,6 +87,10 @@ impl Copier {
                 }
             }
             is_failing = copied.is_err();
+            if read_at.elapsed() >= CATCH_UP_EVERY {
+                read_at = Instant::now();
+                self.note_gap();
+            }
             shutdown.sleep(COPY_EVERY).await;
         }
     }

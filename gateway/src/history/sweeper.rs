@@ -13,6 +13,7 @@ use std::time::Duration;
 use domain::keys::{self, REMOVED_DELIVERIES};
 use domain::removed::Removed;
 use kv_client::{Kv, KvError, OpResult, Swap, Version, op};
+use serde::de::IgnoredAny;
 use service::metrics::prometheus_client::metrics::counter::Counter;
 use service::{Heartbeat, Shutdown};
 
@@ -67,22 +68,27 @@ impl Sweeper {
             }
             records.into_iter().for_each(|record| list(&mut removed, record));
             removed.sweeping_at = Some((self.clock)());
-            let Swap::Done(written) = self
-                .kv
-                .cas_version(REMOVED_DELIVERIES, version.as_ref(), &removed, None)
-                .await?
-            else {
+            let Some(written) = self.save(version.as_ref(), &removed).await? else {
                 return Ok(());
             };
             version = Some(written);
             self.delete_listed(&mut removed).await?;
         }
         if removed.sweeping_at.take().is_some() {
-            self.kv
-                .cas_version(REMOVED_DELIVERIES, version.as_ref(), &removed, None)
-                .await?;
+            self.save(version.as_ref(), &removed).await?;
         }
         Ok(())
+    }
+
+    /// The new version; `None` if another gateway was faster, or while a backup runs.
+    async fn save(&self, version: Option<&Version>, removed: &Removed) -> Result<Option<Version>, KvError> {
+        if self.kv.get::<IgnoredAny>(keys::BACKUP_RUNNING).await?.is_some() {
+            return Ok(None);
+        }
+        match self.kv.cas_version(REMOVED_DELIVERIES, version, removed, None).await? {
+            Swap::Done(version) => Ok(Some(version)),
+            _ => Ok(None),
+        }
     }
 
     async fn delete_listed(&self, removed: &mut Removed) -> Result<(), KvError> {

@@ -69,6 +69,10 @@ async fn counts_stay_while_sweeps_race_and_die() {
     let running = stats(&kv, NOW);
     let before = running.refresh().await.unwrap();
     assert_eq!((before.total, before.failed), (1_202, 401));
+    kv.set(keys::BACKUP_RUNNING, &true);
+    sweeper(&kv).sweep().await.unwrap();
+    assert_eq!(kv.with(|store| store.keys(DELIVERY_PREFIX).len()), 1_202);
+    kv.with(|store| store.remove(keys::BACKUP_RUNNING));
     for polls in 1..30 {
         tokio::join!(dies_after(polls, sweeper(&kv)), dies_after(polls, sweeper(&kv)));
         assert_eq!(running.refresh().await.unwrap(), before, "{polls} polls");

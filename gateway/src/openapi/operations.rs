@@ -43,12 +43,12 @@ pub(super) fn paths() -> Value {
             .json(200, "Each source's word, or why there is none", named("Cluster"))
             .done(&[])},
         "/cluster/ring": {"get": Operation::new("getRing", "cluster", "Where the KV's keys live")
-            .json(200, "kvfront's answer to `GET /ring`", json!({"type": "object"}))
-            .done(&[])},
+            .json(200, "kvfront's answer to `GET /ring`; on etcd there is none", json!({"type": "object"}))
+            .done(&[404])},
         "/cluster/keys/{key}": {"get": Operation::new("explainKey", "cluster", "What each node of the KV has of a key")
             .with(key())
             .json(200, "kvfront's answer to `GET /explain/{key}`, with the values for deliveries, drones and zones", json!({"type": "object"}))
-            .done(&[422])},
+            .done(&[404, 422])},
         "/chaos": {"get": Operation::new("listChaos", "cluster", "What can be broken, and how it is; 404 unless the system runs with `CHAOS=1`")
             .json(200, "The services", named("Chaos"))
             .done(&[404])},

@@ -110,6 +110,7 @@ fn delivery() -> Value {
             "priority": named("Priority"),
             "deadline": moment("Should have arrived"),
             "reference": {"type": "string", "description": "The customer's own number of the order"},
+            "tenant": {"type": "string", "description": "Whose key placed it, unless that is the tenant `default`"},
             "pickup_eta": moment("Will probably be picked up"),
             "delivery_eta": moment("Will probably arrive"),
             "traceparent": {"type": "string", "description": "The trace that its life is part of, and the last span of that (W3C Trace Context)", "examples": ["00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"]},

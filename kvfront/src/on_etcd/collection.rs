@@ -65,7 +65,11 @@ impl EtcdEngine {
         let Some(key) = layout.key_of_due(&entry) else {
             return Ok(only_entry);
         };
-        let cell = self.store.read(&key, Consistency::Quorum).await?;
+        let cell = match self.store.read(&key, Consistency::Quorum).await {
+            // A cell that cannot be read stays. Its entry must not hold up the others.
+            Err(CellError::Refused(_)) => return Ok(only_entry),
+            cell => cell?,
+        };
         let Some(state) = cell
             .state
             .filter(|state| layout.due(&key, state).as_ref() == Some(&entry))

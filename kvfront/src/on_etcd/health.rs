@@ -14,6 +14,7 @@ use service::{Heartbeat, Shutdown};
 
 use super::EtcdEngine;
 use crate::answers::{OpError, RegisterAnswer};
+use crate::clocks::set_back_error;
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// `/ready` turns to 503 when no read has succeeded for this long. An election takes less.
@@ -59,7 +60,7 @@ impl EtcdEngine {
             }
         };
         tokio::select! {
-            () = self.store.cluster.follow() => {}
+            () = self.store.cluster.follow(&self.store.layout.collected) => {}
             () = check => {}
             () = stop.stopped() => self.stop.stop(),
         }
@@ -94,13 +95,16 @@ impl EtcdEngine {
 
     /// Fails if most members have another time than this machine. Its versions would block keys, and it would end locks early.
     pub(super) fn check_clock(&self) -> Result<(), String> {
+        if let Some(ahead_ms) = self.clocks.ahead_of_wall_ms() {
+            return Err(set_back_error(ahead_ms));
+        }
         let members = self.store.cluster.health();
         let bound_ms = self.clocks.max_skew_ms() + CLOCK_PRECISION_MS;
         let mut wrong = members
             .iter()
             .filter_map(|member| self.clock_ahead_ms(member))
             .filter(|ms| ms.unsigned_abs() > bound_ms);
-        match wrong.nth(self.majority() - 1) {
+        match wrong.nth(members.iter().filter(|member| member.clock.is_some()).count() / 2) {
             Some(ms) => Err(format!(
                 "clock skew: this machine's clock is about {} ms off those of etcd (MAX_CLOCK_SKEW_MS)",
                 ms.abs()

@@ -125,6 +125,9 @@ impl EtcdEngine {
             reason,
             may_take_effect: is_change && retry.may_be_repetition(),
         };
+        // Each wait leaves the operation time for its own calls. Otherwise all of a long queue would fail.
+        let longest_wait = self.patience / 2;
+        let _ = timeout(longest_wait, self.store.cluster.measured()).await;
         self.check_clock().map_err(not_started)?;
         let _turn = if is_change {
             let turn = self
@@ -133,13 +136,13 @@ impl EtcdEngine {
                     &command.key,
                     false,
                     || Change::alone(command.command.clone(), retry),
-                    self.patience,
+                    longest_wait,
                 )
                 .await;
             Some(turn.ok_or_else(|| {
                 not_started(format!(
                     "other changes of this key were under way for {:?}",
-                    self.patience
+                    longest_wait
                 ))
             })?)
         } else {

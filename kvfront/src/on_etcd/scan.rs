@@ -1,5 +1,7 @@
 //! Scans and backups on etcd.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use etcd::messages::KeyValue;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kv_api::{ExportItem, ExportPage, MAX_SCAN_LIMIT};
@@ -14,6 +16,8 @@ use crate::scan::{ANSWER_MAX_BYTES, Items, PAGE_MARGIN, PARALLEL_READS, ROUNDS_M
 const FIRST_PAGE: usize = 128;
 /// So many of the largest values fit into one answer.
 const SMALL_PAGE: usize = 8;
+/// A page has at most so many times the keys of the one before.
+const GROWTH: usize = 8;
 /// etcd's limit for a whole range.
 const NO_LIMIT: usize = 0;
 
@@ -60,9 +64,11 @@ impl EtcdEngine {
             limit: SMALL_PAGE,
             has_ended: false,
         };
-        let mut cells = self.next_page(&mut cursor).await?;
-        if !cursor.has_ended {
-            cells.extend(self.next_page(&mut cursor).await?);
+        let (mut cells, mut bytes) = (Vec::new(), 0);
+        while !cursor.has_ended && cells.len() < MAX_SCAN_LIMIT && bytes < ANSWER_MAX_BYTES {
+            let page = self.next_page(&mut cursor).await?;
+            bytes += page.iter().map(|(_, state)| state.size_bytes()).sum::<usize>();
+            cells.extend(page);
         }
         let (now_ms, mut items) = (self.clocks.now_unix_ms(), Vec::new());
         for (key, state) in cells {
@@ -104,15 +110,13 @@ impl EtcdEngine {
     }
 
     async fn next_page(&self, cursor: &mut Cursor) -> Result<Vec<(Key, State)>, OpError> {
-        let read = || async {
-            match self.read_page(&cursor.range, cursor.limit).await {
-                Err(etcd::Error::TooLarge) => self.read_page(&cursor.range, SMALL_PAGE).await,
-                page => page,
-            }
-        };
+        // The first try may have failed because its page was too large.
+        let limit = AtomicUsize::new(cursor.limit);
+        let read = || self.read_page(&cursor.range, limit.swap(SMALL_PAGE, Ordering::Relaxed));
         let (found, last) = self.patiently(read).await?;
         let bytes: usize = found.iter().map(|found| found.value.len()).sum();
-        cursor.limit = (found.len() * ANSWER_MAX_BYTES / bytes.max(1)).clamp(SMALL_PAGE, MAX_SCAN_LIMIT);
+        cursor.limit = (found.len() * ANSWER_MAX_BYTES / bytes.max(1))
+            .clamp(SMALL_PAGE, MAX_SCAN_LIMIT.min(cursor.limit * GROWTH));
         cursor.has_ended = last.is_none();
         cursor.range.after = last.map(|key| key.name().to_owned());
         found

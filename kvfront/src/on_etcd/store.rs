@@ -107,7 +107,7 @@ impl From<etcd::Error> for CellError {
     fn from(error: etcd::Error) -> Self {
         if error.is_no_space() {
             Self::Refused(
-                "etcd's quota is used up (NOSPACE): compact and defragment it, then run `etcdctl alarm disarm`"
+                "etcd's quota is used up (NOSPACE): compact and defragment it, or raise --quota-backend-bytes; then run `etcdctl alarm disarm`"
                     .to_owned(),
             )
         } else if error.is_lasting() {

@@ -8,6 +8,7 @@ use service::Heartbeat;
 use tokio::time::Instant;
 
 use super::worker::{Worker, WorkerState};
+use crate::clocks::set_back_error;
 use crate::front::Front;
 use crate::transport::NodeStatus;
 
@@ -89,13 +90,6 @@ fn missing(front: &Front) -> Option<String> {
         Some(clock) => format!("{clock}; waiting for a quorum of nodes; not there: {names}"),
         None => format!("waiting for a quorum of nodes; not there: {names}"),
     })
-}
-
-/// What to do about a wall clock that was ahead and was mended, which the nodes go on refusing.
-fn set_back_error(ahead_ms: u64) -> String {
-    format!(
-        "this machine's clock was set back, and the versions drawn before are {ahead_ms} ms ahead of it; restart this kvfront"
-    )
 }
 
 /// What is wrong with this machine's clock, when more nodes than may be missing differ from it in the same direction.

@@ -132,6 +132,7 @@ async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
         (metric(client, "etcd_alarm").await == 1).then_some(())
     })
     .await;
+    assert!(metric(client, "etcd_db_bytes").await > metric(client, "etcd_quota_bytes").await / 2);
     let (_, report) = client.get("/cluster").await;
     assert_eq!(
         (&report["engine"], &report["alarms"], &report["nodes"][0]["quota_bytes"]),
@@ -176,6 +177,10 @@ async fn a_user_needs_rights_only_for_its_namespace() {
     };
     let client = front("own", "secret").await;
     client.put("k", json!(1)).await;
+    eventually("its member counts as up", || async {
+        (client.get("/cluster").await.1["up"] == 1).then_some(())
+    })
+    .await;
     // This ends the user's tokens.
     run("--user=root:root user delete kv");
     run("--user=root:root user add kv:secret");

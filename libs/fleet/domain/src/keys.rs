@@ -20,6 +20,9 @@ pub const DISPATCHER_ALIVE: &str = "dispatcher_alive";
 /// Key of the counts of the orders that were removed from the KV ([`crate::removed::Removed`]).
 pub const REMOVED_DELIVERIES: &str = "stats:deliveries:removed";
 
+/// Key that exists while a backup runs. No order is removed meanwhile: the backup would have both its record and its count.
+pub const BACKUP_RUNNING: &str = "backup:running";
+
 /// Prefix of the delivery records; ids are UUIDv7, so key order is age order.
 pub const DELIVERY_PREFIX: &str = "delivery:";
 

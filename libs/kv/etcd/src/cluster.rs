@@ -2,13 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::Answers;
 use crate::member::{Health, Member};
-use crate::messages::{Call, StatusRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use crate::messages::{Call, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::{Connection, Error, Security};
 
 const STATUS_EVERY: Duration = Duration::from_millis(200);
@@ -49,20 +50,35 @@ impl Cluster {
         self.health.borrow()
     }
 
-    /// Keeps the health up to date, for ever.
-    pub async fn follow(&self) {
-        join_all((0..self.members.len()).map(|member| join(self.follow_status(member), self.follow_metrics(member))))
+    /// Keeps the health up to date, for ever. `own_key` is any key that this user may read.
+    pub async fn follow(&self, own_key: &Bytes) {
+        join_all(
+            (0..self.members.len())
+                .map(|member| join(self.follow_status(member, own_key), self.follow_metrics(member))),
+        )
+        .await;
+    }
+
+    /// Waits until the first member was asked for its clock.
+    pub async fn measured(&self) {
+        let _ = self
+            .health
+            .subscribe()
+            .wait_for(|all| all.iter().any(|health| health.is_measured))
             .await;
     }
 
-    async fn follow_status(&self, member: usize) {
+    async fn follow_status(&self, member: usize, own_key: &Bytes) {
         loop {
-            let status = self.members[member].call(&StatusRequest {}, STATUS_TIMEOUT).await;
+            let status = self.members[member].status(own_key, STATUS_TIMEOUT).await;
             self.health.send_modify(|all| {
                 let health = &mut all[member];
                 match status {
                     Ok(status) => {
-                        (health.status, health.answered_at, health.error) = (status, Some(Instant::now()), None)
+                        (health.status, health.error) = (status, None);
+                        if health.is_up() {
+                            health.answered_at = Some(Instant::now());
+                        }
                     }
                     Err(error) => {
                         if health.error.is_none() {
@@ -79,10 +95,19 @@ impl Cluster {
     async fn follow_metrics(&self, member: usize) {
         let mut health = self.health.subscribe();
         while health.wait_for(|all| all[member].is_up()).await.is_ok() {
-            if let Some((quota, clock)) = self.members[member].quota_and_clock().await {
-                self.health
-                    .send_modify(|all| (all[member].quota_bytes, all[member].clock) = (quota, Some(clock)));
-            }
+            let measured = self.members[member].quota_and_clock().await;
+            self.health.send_modify(|all| {
+                let health = &mut all[member];
+                match measured {
+                    Some((quota, clock)) => (health.quota_bytes, health.clock) = (quota, Some(clock)),
+                    None if health.is_measured => {}
+                    None => tracing::warn!(
+                        member = health.url,
+                        "no answer from its /metrics: its quota and clock are not known"
+                    ),
+                }
+                health.is_measured = true;
+            });
             sleep(METRICS_EVERY).await;
         }
     }

@@ -50,7 +50,11 @@ impl Connection {
         let connected = Self::connect(address, security.tls.as_ref()).await;
         let mut connection = connected.map_err(|error| Error::Unreachable(format!("{address}: {error}")))?;
         if let Some((name, password)) = security.login.clone() {
-            let answer = connection.call(&AuthenticateRequest { name, password }).await?;
+            let answer = match connection.call(&AuthenticateRequest { name, password }).await {
+                // So the user can be set before `etcdctl auth enable`.
+                Err(error) if error.says("authentication is not enabled") => return Ok(connection),
+                answer => answer?,
+            };
             let mut token = HeaderValue::try_from(answer.token).map_err(unreadable)?;
             token.set_sensitive(true);
             connection.token = Some(token);

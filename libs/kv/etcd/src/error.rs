@@ -2,6 +2,7 @@
 
 /// gRPC's codes for what would fail again: invalid argument, permission denied, resource exhausted, failed precondition, data loss.
 const LASTING: [u8; 5] = [3, 7, 8, 9, 15];
+pub(crate) const PERMISSION_DENIED: u8 = 7;
 const UNAUTHENTICATED: u8 = 16;
 
 /// Why a call failed. Unless it is [`Error::Unreachable`], it may have taken effect.
@@ -30,23 +31,28 @@ impl Error {
     /// Whether the call has ended, and sending it again would not help.
     #[must_use]
     pub fn is_lasting(&self) -> bool {
-        matches!(self, Self::Status { code, .. } if LASTING.contains(code)) && !self.needs_new_connection()
+        matches!(self, Self::Status { code, .. } if LASTING.contains(code))
+            && !self.needs_new_connection()
+            && !self.says("too many requests")
     }
 
     /// Whether the quota is used up. The write that raises this alarm gets the error although it was done.
     #[must_use]
     pub fn is_no_space(&self) -> bool {
-        matches!(self, Self::Status { message, .. } if message.contains("database space exceeded"))
+        self.says("database space exceeded")
+    }
+
+    /// etcd's errors differ only in their words.
+    pub(crate) fn says(&self, words: &str) -> bool {
+        matches!(self, Self::Status { message, .. } if message.contains(words))
     }
 
     /// Whether the connection or its token is of no further use. Tokens expire, and end when a user or role changes.
     pub(crate) fn needs_new_connection(&self) -> bool {
         match self {
             Self::Unreachable(_) | Self::Lost(_) => true,
-            Self::Status { code, message } => {
-                *code == UNAUTHENTICATED
-                    || message.contains("auth store is old")
-                    || message.contains("revision in header is old")
+            Self::Status { code, .. } => {
+                *code == UNAUTHENTICATED || self.says(" is old") || self.says("user name is empty")
             }
             Self::TooLarge => false,
         }

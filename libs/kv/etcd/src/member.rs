@@ -2,16 +2,23 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use bytes::Bytes;
 use http_client::{Client, Credentials, Options};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::messages::{Call, StatusResponse};
+use crate::error::PERMISSION_DENIED;
+use crate::messages::{Call, RangeRequest, StatusRequest, StatusResponse};
 use crate::{Connection, Error, Security};
 
 /// Long enough for a log-in: etcd checks passwords with a slow hash.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A wrong password must not keep etcd busy with that hash.
+const LOGIN_PAUSE: Duration = Duration::from_secs(1);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Stands for the id of a leader that is not known.
+const SOME_LEADER: u64 = u64::MAX;
 
 /// What is known of a member.
 #[derive(Debug, Clone, Default)]
@@ -20,7 +27,7 @@ pub struct Health {
     pub url: String,
     /// Its last status.
     pub status: StatusResponse,
-    /// When that came.
+    /// When it last answered and had a leader.
     pub answered_at: Option<Instant>,
     /// Why it does not answer now.
     pub error: Option<Error>,
@@ -28,6 +35,8 @@ pub struct Health {
     pub quota_bytes: Option<u64>,
     /// A reading of its clock, to the second, and when it was taken.
     pub clock: Option<(SystemTime, Instant)>,
+    /// It was asked for these two.
+    pub is_measured: bool,
 }
 
 impl Health {
@@ -61,6 +70,8 @@ pub(crate) struct Member {
     address: String,
     security: Security,
     connection: Mutex<Option<Connection>>,
+    /// The last refusal of our user, and its time.
+    refusal: Mutex<Option<(Error, Instant)>>,
 }
 
 impl Member {
@@ -69,6 +80,7 @@ impl Member {
             address,
             security,
             connection: Mutex::default(),
+            refusal: Mutex::default(),
         }
     }
 
@@ -82,11 +94,21 @@ impl Member {
 
     /// Opens a further connection.
     pub(crate) async fn open(&self) -> Result<Connection, Error> {
+        if let Some((refusal, at)) = &*self.refusal.lock().await
+            && at.elapsed() < LOGIN_PAUSE
+        {
+            return Err(refusal.clone());
+        }
         let opened = timeout(
             CONNECT_TIMEOUT,
             Box::pin(Connection::open(&self.address, &self.security)),
         )
         .await;
+        if let Ok(Err(refusal)) = &opened
+            && refusal.is_lasting()
+        {
+            *self.refusal.lock().await = Some((refusal.clone(), Instant::now()));
+        }
         opened.unwrap_or_else(|_| {
             Err(Error::Unreachable(format!(
                 "{}: no connection within {CONNECT_TIMEOUT:?}",
@@ -109,6 +131,33 @@ impl Member {
             shared.take_if(|shared| shared.is_same(&connection));
         }
         answer
+    }
+
+    /// Its status. Some releases show that only to the role `root`. A read of `own_key` then tells whether it has a leader.
+    pub(crate) async fn status(&self, own_key: &Bytes, within: Duration) -> Result<StatusResponse, Error> {
+        match self.call(&StatusRequest {}, within).await {
+            Err(Error::Status {
+                code: PERMISSION_DENIED,
+                ..
+            }) => {
+                let header = self
+                    .call(
+                        &RangeRequest {
+                            key: own_key.clone(),
+                            ..RangeRequest::default()
+                        },
+                        within,
+                    )
+                    .await?
+                    .header;
+                Ok(StatusResponse {
+                    leader: SOME_LEADER,
+                    raft_term: header.unwrap_or_default().raft_term,
+                    ..StatusResponse::default()
+                })
+            }
+            status => status,
+        }
     }
 
     /// Its quota and its clock. Only its metrics page has them: the status has no clock, and no quota before etcd 3.6.

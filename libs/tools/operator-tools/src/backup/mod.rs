@@ -8,7 +8,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use kv_client::{Kv, KvError, Options};
+use domain::keys::{BACKUP_RUNNING, REMOVED_DELIVERIES};
+use kv_client::{Kv, KvError, Options, PutOptions};
+use serde::de::IgnoredAny;
 use service::auth::ClientArgs;
 
 use crate::keys::SecretSource;
@@ -100,8 +102,24 @@ async fn save(args: &Args) -> anyhow::Result<String> {
     let kv = args.connect().await?;
     let mut writer = file::Writer::create(&args.file).with_context(cannot_write)?;
     let (mut progress, mut next) = (Progress::start(), Some(String::new()));
+    let removes_orders = patiently(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES)).await?.is_some();
     while let Some(after) = next {
-        let page = patiently(|| kv.export(&after)).await?;
+        if removes_orders {
+            // A KV that takes no writes removes nothing either, and needs its backup all the more.
+            let _ = kv
+                .put_with(
+                    BACKUP_RUNNING,
+                    &true,
+                    PutOptions {
+                        ttl: Some(REQUEST_TIMEOUT),
+                        fence: None,
+                    },
+                )
+                .await;
+        }
+        let mut page = patiently(|| kv.export(&after)).await?;
+        page.items
+            .retain(|item| !(removes_orders && item.key == BACKUP_RUNNING));
         writer.add(&page.items).with_context(cannot_write)?;
         progress.add(page.items.len());
         next = page.next;

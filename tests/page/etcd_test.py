@@ -1,0 +1,61 @@
+"""The page and `doctor` with etcd as the engine, also while its quota is used up.
+
+    tests/page/run etcd          the checks
+"""
+
+import contextlib
+import os
+import re
+import subprocess
+import sys
+import tempfile
+
+from checks import CHROMIUM_ARGUMENTS, LOGS, ROOT, Checks, chromium, running_system, text_of, wait_for
+from one_process import PROGRAM, reserve_port
+from playwright.sync_api import sync_playwright
+
+PATIENCE_SEC = 30
+LOG = LOGS / "etcd-system.log"
+
+
+def start_etcd(stack: contextlib.ExitStack) -> str:
+    """One member with a small quota; its address."""
+    client, peer = (f"http://127.0.0.1:{reserve_port(stack)}" for _ in range(2))
+    flags = [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}", "--quota-backend-bytes=16000000"]
+    etcd = stack.enter_context(subprocess.Popen(["etcd", *flags], cwd=stack.enter_context(tempfile.TemporaryDirectory()), stderr=subprocess.DEVNULL))
+    stack.callback(etcd.kill)
+    return client.removeprefix("http://")
+
+
+def main() -> int:
+    checks, errors = Checks("etcd"), []
+    with contextlib.ExitStack() as stack:
+        address = start_etcd(stack)
+        lb = stack.enter_context(running_system(checks, LOG, "/zones", "bursty", {"BACKENDS": f"etcd://{address}"}))
+        page = stack.enter_context(sync_playwright()).chromium.launch(executable_path=chromium(), args=CHROMIUM_ARGUMENTS).new_page()
+        page.on("pageerror", lambda error: errors.append(str(error)))
+        page.goto(f"{lb}/dashboard#cluster")
+        environment = os.environ | {"ETCDCTL_ENDPOINTS": address, "KVFRONT_PORT": re.search(r":(\d+)/kv/", LOG.read_text())[1]}
+
+        def shell(script: str) -> str:
+            return subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=60, check=False).stdout
+
+        def shows(selector: str, text: str) -> bool:
+            return wait_for(lambda: text in text_of(page, selector), PATIENCE_SEC, page)
+
+        checks.check("the page names the engine, the leader and its quota", shows("#nodes-note", "etcd") and shows("#node-cards", "leader") and shows("#node-cards", "15 MiB"))
+        checks.check("it shows no ring", not page.locator("#ring-title").is_visible())
+        shell("while yes | head -c 1000000 | etcdctl put ballast; do :; done")
+        checks.check("a full quota shows, also as a banner", shows("#cluster-alarms", "NOSPACE") and shows("body", "raised the alarm NOSPACE"))
+        page.screenshot(path=LOGS / "etcd.png")
+        said = shell(f"'{PROGRAM}' doctor")
+        checks.check("doctor names engine and alarm, and misses no kvstore", "etcd, 1 of 1" in said and "alarm NOSPACE" in said and "kvstore_a " not in said, said)
+        shell(re.search(r"```sh\n(etcdctl .*?)```", (ROOT / "docs/etcd.md").read_text(), re.S)[1])
+        checks.check("the manual's commands mend it", shows("#cluster-alarms", "none") and shell(f"'{PROGRAM}' kv put k 1 && echo written").endswith("written\n"))
+        checks.check("no script has failed", not errors, errors)
+    print(f"{checks.passed} passed, {checks.failed} failed")
+    return 1 if checks.failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
