@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
+use http::{HeaderName, HeaderValue, Method, StatusCode};
 use kv_client::{BatchOp, OpResult};
 use lru::LruCache;
 use serde::Serialize;
@@ -20,6 +20,7 @@ use service::net::client_network;
 use service::secrets::{hide_passwords, without_callback_token};
 use service::{Heartbeat, Shutdown};
 
+use crate::credential::header;
 use crate::store::{AUDIT_PREFIX, Store, unavailable};
 use crate::token::new_id;
 
@@ -59,17 +60,18 @@ pub(crate) enum Event {
 #[derive(Debug, Default)]
 pub(crate) struct Call {
     method: Method,
-    uri: Uri,
+    /// A copy: the request's own would keep the connection from reusing its buffer.
+    path: String,
     request_id: Option<HeaderValue>,
     from: Option<IpAddr>,
 }
 
 impl Call {
     pub(crate) fn new(head: &Parts, from: Option<IpAddr>) -> Self {
-        let request_id = head.headers.get(X_REQUEST_ID).cloned();
+        let request_id = header(&head.headers, &X_REQUEST_ID).cloned();
         Self {
             method: head.method.clone(),
-            uri: head.uri.clone(),
+            path: head.uri.path().to_owned(),
             request_id,
             from,
         }
@@ -137,7 +139,11 @@ impl AuditLog {
             key_id: who.id.clone(),
             tenant: who.tenant.clone(),
             from: call.from,
-            what: shown(&format!("{} {}", call.method, without_callback_token(call.uri.path()))),
+            what: shown(&format!(
+                "{} {}",
+                call.method,
+                without_callback_token(call.path.as_str())
+            )),
             status: status.as_u16(),
             request_id: call.request_id.as_ref().and_then(|id| id.to_str().ok()).map(shown),
         }

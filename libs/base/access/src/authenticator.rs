@@ -10,7 +10,7 @@ use http::{HeaderValue, StatusCode};
 use http_client::Credentials;
 use kv_client::Kv;
 use service::Tasks;
-use service::auth::{Principal, SecurityArgs};
+use service::auth::{COORDINATOR, DEFAULT_TENANT, Principal, SecurityArgs};
 use service::clock::WallClock;
 use service::http::ApiError;
 use service::secrets::KEY_PREFIX;
@@ -26,6 +26,8 @@ use crate::token::{self, DERIVED, LINK};
 pub(crate) struct Authenticator {
     pub(crate) secret: Secret,
     pub(crate) proxy_proof: String,
+    /// kvfront's derived key, and who that is. It comes with every message to a kvstore.
+    coordinator: (String, Option<Principal>),
     /// `None` for a server without `KV_URL`.
     pub(crate) stored: Option<Arc<Stored>>,
     issuer: Option<Arc<Issuer>>,
@@ -69,7 +71,12 @@ impl Authenticator {
                 store,
             })
         });
+        let key = secret.key(COORDINATOR, DEFAULT_TENANT);
+        let coordinator = token::id_of(&key)
+            .and_then(|id| secret.identify(id, &key))
+            .map(Principal::from);
         Self {
+            coordinator: (key, coordinator),
             proxy_proof: text::hex(&secret.derive("proxy")[..16]),
             secret,
             stored,
@@ -118,8 +125,16 @@ impl Authenticator {
         let credential = credential.ok_or_else(|| {
             unauthorized("a key is needed: send `Authorization: Bearer KEY`, or set API_KEY for our programs")
         })?;
+        if let (key, Some(principal)) = &self.coordinator
+            && token::is_same(credential, key)
+        {
+            return Ok(Accepted {
+                principal: principal.clone(),
+                expires_at: None,
+            });
+        }
         if let Some(issuer) = self.issuer.as_ref().filter(|_| !credential.starts_with(KEY_PREFIX)) {
-            return match issuer.verify(credential).await {
+            return match Box::pin(issuer.verify(credential)).await {
                 Ok(claims) => Ok(Accepted {
                     principal: claims.principal,
                     expires_at: Some(claims.expires_at),

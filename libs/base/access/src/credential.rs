@@ -54,9 +54,14 @@ pub fn cookie<'a>(header: impl Fn(&HeaderName) -> Option<&'a [u8]>) -> Option<&'
     })
 }
 
+/// A header's first value. Requests have few headers, and comparing them is faster than hashing a name that is no standard one.
+pub(crate) fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a HeaderValue> {
+    headers.iter().find_map(|(own, value)| (own == name).then_some(value))
+}
+
 /// The key, or else the cookie.
 pub(crate) fn of(headers: &HeaderMap) -> Option<Cow<'_, str>> {
-    let header = |name: &HeaderName| headers.get(name).map(HeaderValue::as_bytes);
+    let header = |name: &HeaderName| header(headers, name).map(HeaderValue::as_bytes);
     key(header).or_else(|| cookie(header).map(Cow::from))
 }
 

@@ -90,7 +90,10 @@ impl Authenticator {
     /// What the audit log says about a request.
     pub(crate) fn call(&self, head: &Parts) -> Call {
         let named_by_lb = || -> Option<IpAddr> {
-            let (proof, address) = head.headers.get(CLIENT)?.to_str().ok()?.split_once(' ')?;
+            let (proof, address) = credential::header(&head.headers, &CLIENT)?
+                .to_str()
+                .ok()?
+                .split_once(' ')?;
             token::is_same(proof, &self.proxy_proof).then(|| address.parse().ok())?
         };
         Call::new(head, named_by_lb().or_else(|| Some(head.extensions.get::<Peer>()?.ip)))

@@ -52,7 +52,13 @@ pub(crate) fn sha256(token: &str) -> String {
 
 /// Compares in a time that does not reveal where the texts differ.
 pub(crate) fn is_same(one: &str, other: &str) -> bool {
-    one.as_bytes().ct_eq(other.as_bytes()).into()
+    let ((words, rest), (other_words, other_rest)) = (one.as_bytes().as_chunks(), other.as_bytes().as_chunks());
+    // Each comparison is a function call, so eight bytes at a time.
+    let words = words
+        .iter()
+        .zip(other_words)
+        .map(|(a, b)| u64::from_ne_bytes(*a).ct_eq(&u64::from_ne_bytes(*b)));
+    one.len() == other.len() && words.fold(rest.ct_eq(other_rest), |all, word| all & word).into()
 }
 
 #[cfg(test)]
@@ -60,7 +66,16 @@ mod tests {
     use proptest::prelude::{prop_assert_eq, proptest};
     use service::secrets::hide_passwords;
 
-    use super::{generate, id_of};
+    use super::{generate, id_of, is_same};
+
+    #[test]
+    fn texts_differ_in_any_byte_and_in_length() {
+        let text = "a".repeat(20);
+        assert!(is_same(&text, &text));
+        for at in 0..text.len() {
+            assert!(!is_same(&text, &text[..at]) && !is_same(&text, &format!("{}b{}", &text[..at], &text[at + 1..])));
+        }
+    }
 
     proptest! {
         #[test]
