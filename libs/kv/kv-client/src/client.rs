@@ -117,7 +117,7 @@ impl<T> Page<T> {
 
 impl Kv {
     /// A client of the kvfront at `base_url` (`http://host:port`). Several URLs can be given, separated by commas: the client leaves one
-    /// that fails or is slow. This does not connect yet.
+    /// that fails or falls silent. This does not connect yet.
     ///
     /// # Errors
     /// [`KvError::Invalid`] for anything but http and https URLs.

@@ -1,14 +1,16 @@
 //! Which of several kvfronts gets the next call.
 //!
 //! The client stays with one kvfront, because changes of a key are cheapest through the same one. It leaves a kvfront that cannot be
-//! reached, keeps a call waiting, or answers 503. Leaving affects only later calls: a call under way is neither ended nor sent again.
+//! reached, falls silent, or answers 503. Leaving affects only later calls: a call under way is neither ended nor sent again.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// A kvfront that keeps a call waiting this long counts as silent.
+/// A kvfront that owes an answer, and gives none to any call for this long, counts as silent. One that is only slow is not left for
+/// that: under overload all are slow, and each change makes the watches start again.
 const SILENT_AFTER: Duration = Duration::from_millis(750);
 /// For this long a silent kvfront counts as worse than one that answers 503.
 const AVOID_FOR: Duration = Duration::from_secs(5);
@@ -17,6 +19,8 @@ const AVOID_FOR: Duration = Duration::from_secs(5);
 pub(crate) struct Fronts {
     /// Without trailing slash.
     urls: Vec<String>,
+    /// Calls that have ended, by kvfront.
+    ended: Vec<AtomicUsize>,
     choice: watch::Sender<Choice>,
 }
 
@@ -32,7 +36,11 @@ impl Fronts {
             current: 0,
             silent_at: vec![None; urls.len()],
         });
-        Self { urls, choice }
+        Self {
+            ended: urls.iter().map(|_| AtomicUsize::new(0)).collect(),
+            urls,
+            choice,
+        }
     }
 
     pub(crate) fn current(&self) -> usize {
@@ -50,16 +58,23 @@ impl Fronts {
             .take(self.urls.len())
     }
 
-    /// Waits for a call, and leaves its kvfront if that takes long. The call's own timeout would come too late: callers may give up first.
+    /// Waits for a call, and leaves its kvfront if that falls silent. The call's own timeout would come too late: callers may give up first.
     pub(crate) async fn waiting_for<T>(&self, front: usize, call: impl Future<Output = T>) -> T {
-        let mut call = std::pin::pin!(call);
-        if self.urls.len() > 1 {
+        if self.urls.len() == 1 {
+            return call.await;
+        }
+        let (mut call, ended) = (std::pin::pin!(call), &self.ended[front]);
+        loop {
+            let before = ended.load(Ordering::Relaxed);
             match timeout(SILENT_AFTER, &mut call).await {
-                Ok(result) => return result,
-                Err(_) => self.note_silence(front),
+                Ok(result) => {
+                    ended.fetch_add(1, Ordering::Relaxed);
+                    return result;
+                }
+                Err(_) if ended.load(Ordering::Relaxed) == before => self.note_silence(front),
+                Err(_) => {}
             }
         }
-        call.await
     }
 
     /// Leaves a kvfront that does not answer.
@@ -130,6 +145,19 @@ mod tests {
         assert_eq!(fronts.current(), 1);
         tokio::time::advance(AVOID_FOR).await;
         fronts.note_refusal(1);
+        assert_eq!(fronts.current(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_kvfront_that_answers_other_calls_is_not_silent() {
+        let fronts = fronts(2);
+        let call = |takes| fronts.waiting_for(0, tokio::time::sleep(takes));
+        let quick = async {
+            for _ in 0..9 {
+                call(SILENT_AFTER / 3).await;
+            }
+        };
+        tokio::join!(call(3 * SILENT_AFTER), quick);
         assert_eq!(fronts.current(), 0);
     }
 

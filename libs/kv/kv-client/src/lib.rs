@@ -6,7 +6,7 @@
 //! - By default a write is sent once. Only if no connection to a kvfront could be made, so that nothing was sent, the next kvfront of the
 //!   list is tried. With [`Options::write_retries`] writes carry a name and are retried, and still take effect only once. Reads (get, scan,
 //!   health) are retried a few times. All retries use backoff and jitter.
-//! - Later calls avoid a kvfront that keeps a call waiting or answers 503.
+//! - Later calls avoid a kvfront that falls silent or answers 503.
 //! - Every call ends within a bounded time: [`Options::request_timeout`], or about twice that with retries.
 //! - One unreadable record never hides the others: scans report errors per item.
 //!
