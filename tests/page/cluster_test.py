@@ -29,8 +29,8 @@ EXPERIMENTS = ["stop", "pause", "wipe", "bus", "gateway"]
 NODES = ["kvstore_a", "kvstore_b", "kvstore_c"]
 # The possible faults of each service.
 SERVICE = ["stop", "start", "pause", "isolate", "slow"]
-BREAKABLE = {node: [*SERVICE, "wipe"] for node in NODES} | {name: SERVICE for name in ("bus", "dispatcher", "drones", "gateway_1", "gateway_2", "gateway_3")} \
-    | {"drone-1": ["pause", "start"]}
+STATELESS = ["kvfront", "kvfront_2", "bus", "dispatcher", "drones", "gateway_1", "gateway_2", "gateway_3"]
+BREAKABLE = {node: [*SERVICE, "wipe"] for node in NODES} | dict.fromkeys(STATELESS, SERVICE) | {"drone-1": ["pause", "start"]}
 
 
 def picture(page: Page, name: str) -> None:

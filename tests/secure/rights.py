@@ -29,11 +29,11 @@ TABLES = {
     ],
     "kvfront": [
         (r"GET /(cluster|ring)", STAFF),
-        (r"(GET|PUT|DELETE) /kv/(cas|batch)", ""),
+        (r"(GET|PUT|DELETE) /kv/(cas|batch)|GET /export", ""),
         (r"\w+ /kv/", "kv drone"),  # refused as an empty key
         (r"\w+ /(kv|kv/.+|lock/.+|explain/x|watch)", "kv"),
     ],
-    "kvstore_a": [(r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock).*", "")],
+    "kvstore_a": [(r"GET /ready/voting", PUBLIC), (r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock).*", "")],
     "distributor": [
         (r"GET /api/v1/(distribution|destinations|reporting)/.*", f"customer {STAFF}"),
         (r"POST /api/v1/distribution/(export|erase)", ""),

@@ -156,6 +156,7 @@ fn the_cluster_tells_of_its_nodes() {
     assert_eq!(
         found,
         [
+            (State::Ok, "kvstore"),
             (State::Ill, "kvfront suspects a: refused"),
             (State::Hint, "b is filling"),
             (State::Ill, "c is 2000 ms ahead of kvfront")
