@@ -3,40 +3,16 @@
 use std::cell::LazyCell;
 use std::collections::HashSet;
 
-use expr::Values;
-use jobs::db::Row;
 use jobs::{DbError, Transaction};
 use requests::Refusal;
-use requests::stored::json;
 
-use crate::destination::DestinationStatus;
 use crate::distribution::{PriorityName, Receiver};
-use crate::filter::values;
+use crate::event::Event;
 use crate::reporting::{self, Listener};
 use crate::rules;
 use crate::stream;
+use crate::subscriber::{Subscriber, destinations};
 use crate::vault::Vault;
-
-/// Something that happened: a step of an order, or what a program submits.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Event<'a> {
-    /// The `type` that receivers see.
-    pub(crate) kind: &'a str,
-    /// Unix milliseconds
-    pub(crate) at: i64,
-    /// JSON
-    pub(crate) payload: &'a str,
-    /// The person it is about, if that is known.
-    pub(crate) data_subject: Option<&'a str>,
-}
-
-impl Event<'_> {
-    /// What expressions read. The data is null if it has what only its spelling can hold.
-    pub(crate) fn values(&self) -> Values {
-        let data = serde_json::from_str(self.payload).unwrap_or_default();
-        values(Some(self.kind), Some(self.at), &data)
-    }
-}
 
 /// All who may hear of events of one owner.
 #[derive(Debug)]
@@ -47,18 +23,6 @@ pub(crate) struct Audience {
     rules: Vec<rules::Ready>,
     /// Since when somebody reads the stream of everything.
     stream_since: Option<i64>,
-}
-
-/// A destination that may receive, without its secrets, which take time to decrypt.
-#[derive(Debug, Clone)]
-pub(crate) struct Subscriber {
-    pub(crate) id: String,
-    pub(crate) name: String,
-    pub(crate) status: DestinationStatus,
-    /// It hears of nothing that happened before.
-    pub(crate) created_at: i64,
-    /// Names of events, in which `*` stands for any text.
-    events: Vec<String>,
 }
 
 impl Audience {
@@ -135,68 +99,4 @@ pub(crate) struct Heard {
     pub(crate) priority: Option<PriorityName>,
     /// Likewise, as JSON.
     pub(crate) payload: Option<String>,
-}
-
-impl Subscriber {
-    pub(crate) fn wants(&self, event: &Event<'_>) -> bool {
-        self.status != DestinationStatus::Deprecated
-            && self.created_at <= event.at
-            && self.events.iter().any(|pattern| matches(pattern, event.kind))
-    }
-}
-
-/// All destinations of `owner`.
-pub(crate) fn destinations(tx: &mut dyn Transaction, owner: &str) -> Result<Vec<Subscriber>, DbError> {
-    let rows = tx.query(
-        "SELECT id, name, status, created_at, events FROM destinations WHERE owner = $1 ORDER BY name",
-        &[owner.into()],
-    )?;
-    let subscriber = |row: &Row| {
-        Ok(Subscriber {
-            id: row.get(0)?,
-            name: row.get(1)?,
-            status: json(&format!("\"{}\"", row.get::<String>(2)?))?,
-            created_at: row.get(3)?,
-            events: json(&row.get::<String>(4)?)?,
-        })
-    };
-    rows.iter().map(subscriber).collect()
-}
-
-/// Whether `event` has the form of `pattern`, in which `*` stands for any text.
-pub(crate) fn matches(pattern: &str, event: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let Some(mut rest) = event.strip_prefix(parts.next().unwrap_or_default()) else {
-        return false;
-    };
-    let Some(last) = parts.next_back() else {
-        return rest.is_empty();
-    };
-    for part in parts {
-        let Some(at) = rest.find(part) else { return false };
-        rest = &rest[at + part.len()..];
-    }
-    rest.ends_with(last)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn patterns() {
-        for (pattern, event, fits) in [
-            ("delivery_*", "delivery_completed", true),
-            ("delivery_*", "delivery", false),
-            ("*", "", true),
-            ("*_report", "fleet_report", true),
-            ("*_report", "fleet_reports", false),
-            ("a*b*c", "a__b__c", true),
-            ("a*b*b", "ab", false),
-            ("report", "report", true),
-            ("report", "reports", false),
-        ] {
-            assert_eq!(matches(pattern, event), fits, "{pattern} {event}");
-        }
-    }
 }

@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::audience::Subscriber;
 use crate::audit;
-use crate::batch::{self, Place};
+use crate::batch_progress::{self, Place};
 use crate::channels::Protocol;
 use crate::destination::{Configuration, server_of};
 use crate::reporting;
 use crate::status;
+use crate::subscriber::Subscriber;
 use crate::vault::Vault;
 
 /// How long deliveries are tried, unless the caller says otherwise.
@@ -225,7 +225,7 @@ impl<'a> NewDistribution<'a> {
 /// Brings the status of a distribution in line with its deliveries. Its first end has consequences, see [`Ended`].
 pub(crate) fn refresh(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<(), Refusal> {
     match update(tx, vault, id, now)? {
-        Some(batch) => batch::go_on(tx, vault, &batch, now),
+        Some(batch) => batch_progress::advance(tx, vault, &batch, now),
         None => Ok(()),
     }
 }

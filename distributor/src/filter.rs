@@ -2,19 +2,10 @@
 
 use expr::{Condition, Values};
 use requests::Refusal;
-use requests::checks::{check_texts, show_time};
+use requests::checks::check_texts;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
-use crate::audience::matches;
-
-/// What expressions can name: the fields of a message, as receivers of webhooks get it. `payload` is another name of `data`.
-pub(crate) const NAMES: [&str; 4] = ["type", "timestamp", "data", "payload"];
-
-/// The values of a message with these fields.
-pub(crate) fn values(kind: Option<&str>, at: Option<i64>, data: &Value) -> Values {
-    Values::new(&json!({ "type": kind, "timestamp": at.map(show_time), "data": data, "payload": data }))
-}
+use crate::event::{NAMES, matches};
 
 /// The field `filters` of a subscription, and `conditions` of a rule.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -11,8 +11,9 @@
 //!
 //! Where to look:
 //! - `api`: what is served; `openapi`: its description
-//! - `destination`: who receives; `audience`: who hears of an event; `rules` and `filter`: what decides about that
-//! - `submission` and `batch`: what programs ask to send; `distribution`: what is sent; `status`: what became of it
+//! - `destination`: who receives; `audience`: who hears of an `event`; `subscriber`, `rules` and `filter`: what decides about that
+//! - `submission` and `batch`: what programs ask to send; `distribution`: what is sent; `status` and `batch_progress`: what
+//!   became of it
 //! - `delivery`: one attempt and its result; `channels`: the ways to a receiver; `webhook`: the message; `health`: whether a
 //!   receiver works
 //! - `orders`: events from the orders in the KV; `reporting`: reports, and who gets them when; `stream`: events for those who
@@ -24,11 +25,13 @@ mod api;
 mod audience;
 mod audit;
 mod batch;
+mod batch_progress;
 mod channels;
 mod config;
 mod delivery;
 mod destination;
 mod distribution;
+mod event;
 mod filter;
 mod health;
 mod openapi;
@@ -42,6 +45,7 @@ mod stats;
 mod status;
 mod stream;
 mod submission;
+mod subscriber;
 mod sweep;
 mod tables;
 mod vault;

@@ -21,8 +21,9 @@ use service::auth::tenant_of;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::{Mutex, Notify, watch};
 
-use crate::audience::{Audience, Event};
+use crate::audience::Audience;
 use crate::distribution::NewDistribution;
+use crate::event::Event;
 use crate::vault::Vault;
 
 /// A repeated request can create an order under an id that is up to a day old.

@@ -14,12 +14,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::audience::{Event, Subscriber, destinations};
 use crate::audit;
 use crate::destination::TEXT_MAX;
 use crate::distribution::{PriorityName, Receiver};
-use crate::filter::{Filter, Filters, NAMES};
+use crate::event::{Event, NAMES};
+use crate::filter::{Filter, Filters};
 use crate::submission::{self, PAYLOAD_MAX};
+use crate::subscriber::{Subscriber, destinations};
 
 /// Most rules of a tenant. All of them are looked at for each event.
 const RULES_MAX: i64 = 100;

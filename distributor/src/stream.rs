@@ -15,7 +15,7 @@ use service::{Heartbeat, Shutdown};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use uuid::Uuid;
 
-use crate::audience::{Event, matches};
+use crate::event::{Event, matches};
 
 /// The feed of those who name no subscription.
 pub(crate) const EVERYTHING: &str = "";

@@ -10,13 +10,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use crate::audience::{Audience, Event, Heard, Subscriber};
+use crate::audience::{Audience, Heard};
 use crate::audit;
-use crate::batch::Place;
+use crate::batch_progress::Place;
 use crate::channels::{Channels, Protocol};
 use crate::destination::{Configuration, DestinationStatus};
 use crate::distribution::{EXPIRES_AFTER_MS, NewDistribution, PriorityName, RETRIES, Receiver, refresh, unregistered};
+use crate::event::Event;
 use crate::privacy;
+use crate::subscriber::Subscriber;
 use crate::vault::Vault;
 
 /// Longest time that a caller may ask for.

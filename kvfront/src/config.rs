@@ -10,7 +10,7 @@ use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, positive, switch};
 use service::traces::TraceArgs;
 
-use crate::on_etcd::EtcdArgs;
+use crate::etcd_config::EtcdArgs;
 use crate::ring::{Backend, Ring, RingError};
 
 /// The largest `MAX_VALUE_BYTES`: a batch or page with a few such values still fits every limit on the way.

@@ -22,6 +22,7 @@ pub mod clocks;
 pub mod config;
 mod driver;
 mod engine;
+mod etcd_config;
 mod export;
 pub mod front;
 pub mod metrics;
@@ -45,7 +46,7 @@ use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
 pub use config::Config;
-pub use on_etcd::EtcdArgs;
+pub use etcd_config::EtcdArgs;
 
 use crate::engine::Engine;
 use crate::ops::Ops;

@@ -14,7 +14,8 @@ use uuid::Uuid;
 
 use super::{Answer, App};
 use crate::audit;
-use crate::batch::{self, Batch};
+use crate::batch::Batch;
+use crate::batch_progress;
 use crate::distribution;
 use crate::privacy::{self, Person};
 use crate::rules::{self, Rule};
@@ -105,7 +106,7 @@ pub(super) async fn submit_batch(
 
 pub(super) async fn batch_status(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
     app.store
-        .read(move |tx| batch::status(tx, &principal.tenant, &id))
+        .read(move |tx| batch_progress::status(tx, &principal.tenant, &id))
         .await
         .map(Json)
 }

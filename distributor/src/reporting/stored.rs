@@ -15,11 +15,13 @@ use uuid::Uuid;
 use super::due;
 use super::report::ReportType;
 use super::subscription::{Subscription, SubscriptionType};
-use crate::audience::{Audience, Event, Subscriber, destinations};
+use crate::audience::Audience;
 use crate::audit;
 use crate::distribution::{NewDistribution, Receiver, refresh};
+use crate::event::Event;
 use crate::filter::Filter;
 use crate::stream;
+use crate::subscriber::{Subscriber, destinations};
 use crate::vault::Vault;
 
 /// A stored subscription.

@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::report::ReportType;
 use super::schedule::Schedule;
-use crate::audience::Subscriber;
 use crate::channels::{Channels, Format, Protocol};
 use crate::destination::{Configuration, TEXT_MAX, server_of};
 use crate::distribution::{Receiver, unregistered};
 use crate::filter::{Filter, Filters};
 use crate::submission;
+use crate::subscriber::Subscriber;
 use crate::vault::Vault;
 
 /// Stands for the rest of an address in answers.

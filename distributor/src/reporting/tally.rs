@@ -14,7 +14,8 @@ use slo::report::Line;
 use slo::spec::Of;
 use slo::{Report, Spec, Tracker, Verdict};
 
-use crate::filter::{Filter, values};
+use crate::event::values;
+use crate::filter::Filter;
 use crate::orders::{event_of, millis};
 
 /// Most orders that are counted.

@@ -1,6 +1,6 @@
 //! The engine for `BACKENDS=etcd://…`. etcd replicates, and [`crate::cells`] runs the operations.
 //!
-//! - `settings`: where etcd is. `layout`: what is stored there. `store`: reads and swaps.
+//! - `layout`: what is stored there. `store`: reads and swaps.
 //! - `scan`, `watch`: the calls on many keys.
 //! - `collection`: expires values and removes tombstones. `health`: `/ready`, `/cluster` and metrics.
 
@@ -8,7 +8,6 @@ mod collection;
 mod health;
 mod layout;
 mod scan;
-mod settings;
 mod store;
 mod watch;
 
@@ -25,14 +24,13 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::layout::Layout;
-pub use self::settings::EtcdArgs;
-pub(crate) use self::settings::Target;
 use self::store::Store;
 use crate::admission::Slots;
 use crate::answers::OpError;
 use crate::cells::{CellError, Failure, Operation, RETRY_PAUSE};
 use crate::clocks::Clocks;
 use crate::config::Config;
+use crate::etcd_config::Target;
 use crate::front::{KeyCommand, retry_of};
 use crate::metrics::{FrontMetrics, OpKind};
 use crate::turns::Turns;

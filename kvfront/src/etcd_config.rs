@@ -40,9 +40,9 @@ pub struct EtcdArgs {
 /// The checked settings.
 pub(crate) struct Target {
     /// `host:port` of each member.
-    pub(super) members: Vec<String>,
-    pub(super) namespace: String,
-    pub(super) security: Security,
+    pub(crate) members: Vec<String>,
+    pub(crate) namespace: String,
+    pub(crate) security: Security,
 }
 
 impl EtcdArgs {
