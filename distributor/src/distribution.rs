@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::audit;
 use crate::batch_progress::{self, Place};
 use crate::channels::Protocol;
-use crate::destination::{Configuration, server_of};
+use crate::destination::{Configuration, DestinationStatus, server_of};
 use crate::reporting;
 use crate::status;
 use crate::subscriber::Subscriber;
@@ -76,6 +76,15 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
+    /// The destination with this name, if it takes something new. Otherwise says why not.
+    pub(crate) fn named(registered: &[Subscriber], name: &str) -> Result<Self, String> {
+        match registered.iter().find(|known| known.name == name) {
+            None => Err(format!("{name:?} is not registered, and there is no endpoint")),
+            Some(known) if known.status == DestinationStatus::Deprecated => Err(format!("{name:?} is deprecated")),
+            Some(known) => Ok(known.into()),
+        }
+    }
+
     /// A registered destination.
     pub(crate) fn registered(id: &str, name: &str) -> Self {
         Self {

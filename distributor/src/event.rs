@@ -4,6 +4,9 @@ use expr::Values;
 use requests::checks::show_time;
 use serde_json::{Value, json};
 
+/// Longest payload, in bytes.
+pub(crate) const PAYLOAD_MAX: usize = 1024 * 1024;
+
 /// Something that happened: a step of an order, or what a program submits.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Event<'a> {

@@ -17,9 +17,8 @@ use uuid::Uuid;
 use crate::audit;
 use crate::destination::TEXT_MAX;
 use crate::distribution::{PriorityName, Receiver};
-use crate::event::{Event, NAMES};
+use crate::event::{Event, NAMES, PAYLOAD_MAX};
 use crate::filter::{Filter, Filters};
-use crate::submission::{self, PAYLOAD_MAX};
 use crate::subscriber::{Subscriber, destinations};
 
 /// Most rules of a tenant. All of them are looked at for each event.
@@ -133,7 +132,7 @@ impl Rule {
             return Err(Refusal::invalid("actions.template", issue));
         }
         for (index, name) in actions.destinations.iter().enumerate() {
-            submission::find(registered, name)
+            Receiver::named(registered, name)
                 .map_err(|issue| Refusal::invalid(format!("actions.destinations[{index}]"), issue))?;
         }
         self.clone().ready(0).map(drop)
@@ -197,7 +196,7 @@ impl Ready {
             let is_newer = registered
                 .iter()
                 .any(|known| known.name == *name && known.created_at > event.at);
-            match submission::find(registered, name) {
+            match Receiver::named(registered, name) {
                 Ok(_) if is_newer => {}
                 Ok(receiver) => decision.receivers.push(receiver),
                 Err(issue) => tracing::warn!(rule = self.rule.name, issue, "a destination of a rule gets nothing"),

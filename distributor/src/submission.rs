@@ -14,7 +14,7 @@ use crate::audience::{Audience, Heard};
 use crate::audit;
 use crate::batch_progress::Place;
 use crate::channels::{Channels, Protocol};
-use crate::destination::{Configuration, DestinationStatus};
+use crate::destination::Configuration;
 use crate::distribution::{EXPIRES_AFTER_MS, NewDistribution, PriorityName, RETRIES, Receiver, refresh, unregistered};
 use crate::event::Event;
 use crate::privacy;
@@ -27,8 +27,6 @@ pub(crate) const RETRIES_MAX: u32 = 100;
 pub(crate) const DESTINATIONS_MAX: usize = 100;
 /// Longest `data_type` and `tenant_id`, in characters, as in the MS07 database schema.
 pub(crate) const LABEL_MAX: usize = 50;
-/// Longest payload, in bytes.
-pub(crate) const PAYLOAD_MAX: usize = 1024 * 1024;
 
 /// The body of `POST /distribution/submit`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -256,19 +254,10 @@ impl Submission {
             if let Some(configuration) = target.configuration() {
                 return unregistered(vault, &target.name, &configuration);
             }
-            find(registered, &target.name)
+            Receiver::named(registered, &target.name)
                 .map_err(|issue| Refusal::invalid(format!("destinations[{index}].name"), issue))
         };
         self.destinations.iter().enumerate().map(receiver).collect()
-    }
-}
-
-/// The destination with this name, if it takes something new. Otherwise says why not.
-pub(crate) fn find(registered: &[Subscriber], name: &str) -> Result<Receiver, String> {
-    match registered.iter().find(|known| known.name == name) {
-        None => Err(format!("{name:?} is not registered, and there is no endpoint")),
-        Some(known) if known.status == DestinationStatus::Deprecated => Err(format!("{name:?} is deprecated")),
-        Some(known) => Ok(known.into()),
     }
 }
 

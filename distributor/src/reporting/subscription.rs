@@ -14,7 +14,6 @@ use crate::channels::{Channels, Format, Protocol};
 use crate::destination::{Configuration, TEXT_MAX, server_of};
 use crate::distribution::{Receiver, unregistered};
 use crate::filter::{Filter, Filters};
-use crate::submission;
 use crate::subscriber::Subscriber;
 use crate::vault::Vault;
 
@@ -298,7 +297,7 @@ impl Subscription {
         };
         match self.address(channel).map_err(refuse)? {
             None => Ok(None),
-            Some(Address::Destination(known)) => submission::find(registered, known).map(Some).map_err(refuse),
+            Some(Address::Destination(known)) => Receiver::named(registered, known).map(Some).map_err(refuse),
             Some(Address::Direct(protocol, address)) => {
                 let configuration = Configuration {
                     protocol,
