@@ -102,7 +102,8 @@ class Installation(contextlib.ExitStack):
         return made.body["key"]
 
     def revoke(self, key):
-        assert self.call("gateway", f"DELETE /keys/{key.split('_')[1]}", self.admin).status == 200
+        answer = self.call("gateway", f"DELETE /keys/{key.split('_')[1]}", self.admin)
+        assert answer.status == 200, answer.body
 
     def connect(self, name):
         address = ("127.0.0.1", self.ports[name])
