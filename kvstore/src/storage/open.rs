@@ -33,6 +33,8 @@ const STATEMENT_CACHE: usize = 32;
 /// Size of the writer's page cache. SQLite reads a negative number as KiB. It holds the upper levels of the B-trees for millions of
 /// records.
 const WRITER_CACHE: i64 = -12 * 1024;
+/// Size of each reader's page cache. SQLite empties it after every commit of the writer, so a large one would only take memory.
+const READER_CACHE: i64 = -256;
 
 /// A database that cannot be used. Each message names the file and says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -300,7 +302,11 @@ pub(crate) fn prepare_writer(connection: &Connection) -> rusqlite::Result<()> {
 
 /// Opens the read-only connections.
 pub(crate) fn open_readers(path: &Path) -> rusqlite::Result<Vec<Connection>> {
-    let open = |_| connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY);
+    let open = |_| {
+        let connection = connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        connection.pragma_update(None, "cache_size", READER_CACHE)?;
+        Ok(connection)
+    };
     (0..THREADS).map(open).collect()
 }
 

@@ -180,8 +180,8 @@ impl Index {
                 shard.insert(key, held)
             }
             None => {
-                // After many deletions the memory is given back. A table that has just grown is half full, so it does not shrink at once.
-                if shard.len() < shard.capacity() / 3 {
+                // After many deletions the memory is given back.
+                if shard.len() < shard.capacity() / 4 {
                     shard.shrink_to_fit();
                 }
                 shard.remove(&key)
