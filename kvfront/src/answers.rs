@@ -1,10 +1,10 @@
-//! What a register answered, as an answer or error of the KV API: the one place where the one becomes the other.
+//! Turns the outcome of an operation into an answer or an error of the KV API.
 //!
-//! Says nothing of HTTP: `api::errors` chooses the status.
+//! `kv_api` has the shapes of the answers, and `api::errors` chooses the HTTP status.
 
 use std::sync::Arc;
 
-use kv_api::{BatchOp, CasAnswer, LockAnswer, OkAnswer, PutAnswer, RawValue, Version};
+use kv_api::{AnswerError, BatchOp, CasAnswer, LockAnswer, OkAnswer, PutAnswer};
 use register::change::Answer;
 use register::proposer::Outcome;
 use register::{Ballot, Key};
@@ -69,6 +69,13 @@ pub enum OpError {
     /// The register answered something that does not belong to the question.
     #[error("internal error: {0}")]
     Internal(String),
+}
+
+impl From<AnswerError> for OpError {
+    fn from(error: AnswerError) -> Self {
+        tracing::error!(%error, "an answer that does not belong to the operation");
+        Self::Internal(error.to_string())
+    }
 }
 
 fn no_answer(silent: &[String]) -> String {
@@ -162,7 +169,7 @@ impl RegisterAnswer {
             BatchOp::Put { .. } => self.for_put(rf).map(OpAnswer::Put),
             BatchOp::Cas { .. } => self.for_cas().map(OpAnswer::Cas),
             BatchOp::Delete { .. } => self.for_delete().map(OpAnswer::Cas),
-            BatchOp::Lock { .. } => self.for_acquire().map(OpAnswer::Lock),
+            BatchOp::Lock { .. } => self.for_lock().map(OpAnswer::Lock),
             BatchOp::Unlock { .. } => self.for_release().map(|ok| OpAnswer::Ok(OkAnswer { ok })),
         }
     }
@@ -171,97 +178,30 @@ impl RegisterAnswer {
         match self.answer {
             Answer::Value { value, version } => Ok(Found { value, version }),
             Answer::Absent => Err(OpError::NotFound),
-            other => Err(unexpected("get", &other)),
+            other => Err(AnswerError::unexpected(&other).into()),
         }
     }
 
     /// `rf` is how many copies are wanted.
     pub(crate) fn for_put(self, rf: usize) -> Result<PutAnswer, OpError> {
-        match self.answer {
-            Answer::Written { version } => Ok(PutAnswer {
-                ok: true,
-                written: self.copies,
-                rf,
-                version: Some(version.into()),
-                fence_seen: None,
-            }),
-            Answer::FenceTooLow { seen } => Ok(PutAnswer {
-                ok: false,
-                written: 0,
-                rf,
-                version: None,
-                fence_seen: Some(seen),
-            }),
-            other => Err(unexpected("put", &other)),
-        }
+        Ok(PutAnswer::of_put(self.answer, self.copies, rf)?)
     }
 
     pub(crate) fn for_cas(self) -> Result<CasAnswer, OpError> {
-        match self.answer {
-            Answer::Swapped { version } => Ok(swapped(Some(version))),
-            other => not_swapped("cas", other),
-        }
+        Ok(CasAnswer::of_cas(self.answer)?)
     }
 
     pub(crate) fn for_delete(self) -> Result<CasAnswer, OpError> {
-        match self.answer {
-            Answer::Written { .. } | Answer::Swapped { .. } | Answer::Absent => Ok(swapped(None)),
-            other => not_swapped("delete", other),
-        }
+        Ok(CasAnswer::of_delete(self.answer)?)
     }
 
-    pub(crate) fn for_acquire(self) -> Result<LockAnswer, OpError> {
-        LockAnswer::try_from(self.answer).map_err(|other| unexpected("lock", &other))
-    }
-
-    pub(crate) fn for_renew(self) -> Result<LockAnswer, OpError> {
-        LockAnswer::try_from(self.answer).map_err(|other| unexpected("renew", &other))
+    /// For an acquire or a renewal.
+    pub(crate) fn for_lock(self) -> Result<LockAnswer, OpError> {
+        Ok(LockAnswer::of_lock(self.answer)?)
     }
 
     /// True when the lock is free.
     pub(crate) fn for_release(self) -> Result<bool, OpError> {
-        match self.answer {
-            Answer::Released(released) => Ok(released),
-            other => Err(unexpected("unlock", &other)),
-        }
+        Ok(OkAnswer::of_release(self.answer)?.ok)
     }
-}
-
-fn swapped(version: Option<Ballot>) -> CasAnswer {
-    CasAnswer {
-        ok: true,
-        current: None,
-        version: version.map(Version::from),
-        fence_seen: None,
-    }
-}
-
-fn not_swapped(op: &str, answer: Answer) -> Result<CasAnswer, OpError> {
-    match answer {
-        Answer::NotSwapped { current, version } => Ok(CasAnswer {
-            ok: false,
-            current: Some(raw(current.as_deref().unwrap_or("null"))?),
-            version: version.map(Version::from),
-            fence_seen: None,
-        }),
-        Answer::FenceTooLow { seen } => Ok(CasAnswer {
-            ok: false,
-            current: None,
-            version: None,
-            fence_seen: Some(seen),
-        }),
-        other => Err(unexpected(op, &other)),
-    }
-}
-
-pub(crate) fn raw(text: &str) -> Result<Box<RawValue>, OpError> {
-    RawValue::from_string(text.to_owned()).map_err(|e| OpError::Internal(format!("a stored value is not JSON: {e}")))
-}
-
-fn unexpected(op: &str, answer: &Answer) -> OpError {
-    // Only which one: its fields may be a lock's token.
-    let answer = format!("{answer:?}");
-    let answer = answer.split([' ', '(']).next();
-    tracing::error!(op, answer, "an answer that does not belong to the operation");
-    OpError::Internal(format!("{op} got an answer of another kind"))
 }

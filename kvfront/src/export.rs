@@ -1,10 +1,10 @@
 //! Pages for backups: the values of a scan, with the expiry and the fence that the nodes store beside them.
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use kv_api::{ExportItem, ExportPage, Item, MAX_SCAN_LIMIT, ScanAnswer};
+use kv_api::{ExportItem, ExportPage, Item, MAX_SCAN_LIMIT, ScanAnswer, stored_value};
 use register::{Key, State};
 
-use crate::answers::{Found, OpError, RegisterAnswer, raw};
+use crate::answers::{Found, OpError, RegisterAnswer};
 use crate::front::{Front, KeyCommand};
 use crate::scan::{self, ScanRange};
 
@@ -50,7 +50,7 @@ async fn completed(front: &Front, mut item: Item) -> Result<Option<ExportItem>, 
             }));
         }
         match RegisterAnswer::of(front.run(KeyCommand::get(key.clone())).await, &key, &front.ring)?.for_get() {
-            Ok(Found { value, version }) => (item.value, item.version) = (raw(&value)?, Some(version.into())),
+            Ok(Found { value, version }) => (item.value, item.version) = (stored_value(&value)?, Some(version.into())),
             Err(OpError::NotFound) => return Ok(None),
             Err(error) => return Err(error),
         }

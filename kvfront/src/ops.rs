@@ -119,7 +119,7 @@ impl Ops {
     ) -> Result<LockAnswer, OpError> {
         let key = lock_key(name)?;
         let acquire = acquire_command(ttl_sec, owner, attempt)?;
-        self.run(linearizable(key, acquire, attempt)).await?.for_acquire()
+        self.run(linearizable(key, acquire, attempt)).await?.for_lock()
     }
 
     /// Frees a lock: only that of `token`, or, without token, only one taken without owner. True when it is free for the caller's sake.
@@ -201,7 +201,7 @@ impl Ops {
             token: token.into(),
             ttl_ms,
         };
-        self.run(linearizable(key, renew, attempt)).await?.for_renew()
+        self.run(linearizable(key, renew, attempt)).await?.for_lock()
     }
 
     /// Reads the headers of a named change, or the field of a named operation.

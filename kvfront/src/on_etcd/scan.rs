@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use etcd::messages::KeyValue;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use kv_api::{ExportItem, ExportPage, MAX_SCAN_LIMIT};
+use kv_api::{ExportItem, ExportPage, MAX_SCAN_LIMIT, stored_value};
 use register::{Key, State};
 
 use super::EtcdEngine;
-use crate::answers::{Found, OpError, raw};
+use crate::answers::{Found, OpError};
 use crate::front::KeyCommand;
 use crate::scan::{ANSWER_MAX_BYTES, Items, PAGE_MARGIN, PARALLEL_READS, ROUNDS_MAX, ScanRange};
 
@@ -75,7 +75,7 @@ impl EtcdEngine {
             if let Some(value) = state.value.as_ref().filter(|_| !state.is_expired(now_ms)) {
                 items.push(ExportItem {
                     key: key.name().to_owned(),
-                    value: raw(value)?,
+                    value: stored_value(value)?,
                     expires_at_ms: state.expires_at_ms,
                     fence: (state.fence > 0).then_some(state.fence),
                 });

@@ -45,13 +45,12 @@ pub(super) async fn get(node: &Node, name: &str) -> Result<Item, ApiError> {
 fn item(name: &str, accepted: Ballot, state: Option<&State>, now_unix_ms: u64) -> Option<Result<Item, ApiError>> {
     let state = state.filter(|state| !state.is_expired(now_unix_ms))?;
     let value = state.value.as_deref()?;
-    let item = raw(value).and_then(|data| {
+    let item = kv_api::stored_value(value).map_err(internal).and_then(|data| {
         let envelope = StoredEnvelope {
             ts: accepted.time.unix_sec(),
             data,
         };
-        let value =
-            serde_json::value::to_raw_value(&envelope).map_err(|error| ApiError::internal(error.to_string()))?;
+        let value = serde_json::value::to_raw_value(&envelope).map_err(internal)?;
         Ok(Item {
             key: name.to_owned(),
             value,
@@ -77,31 +76,12 @@ pub(super) async fn put(node: &Node, name: &str, body: PutBody) -> Result<PutAns
         ttl_ms,
         fence: body.fence,
     };
-    match change(node, Key::data(name), command).await? {
-        Answer::Written { version } => Ok(written(version)),
-        Answer::FenceTooLow { seen } => Ok(fenced(seen)),
-        other => Err(unexpected(&other)),
-    }
+    put_answer(change(node, Key::data(name), command).await?)
 }
 
-fn written(version: Ballot) -> PutAnswer {
-    PutAnswer {
-        ok: true,
-        written: 1,
-        rf: 1,
-        version: Some(version.into()),
-        fence_seen: None,
-    }
-}
-
-fn fenced(seen: u64) -> PutAnswer {
-    PutAnswer {
-        ok: false,
-        written: 0,
-        rf: 1,
-        version: None,
-        fence_seen: Some(seen),
-    }
+/// A single node has one copy, and wants no more.
+fn put_answer(answer: Answer) -> Result<PutAnswer, ApiError> {
+    PutAnswer::of_put(answer, 1, 1).map_err(internal)
 }
 
 fn as_envelope(value: &RawValue) -> Option<StoredEnvelope> {
@@ -174,8 +154,8 @@ async fn put_replica(
         .await
         .map_err(|error| not_served(&error))?;
     match reply {
-        Reply::Accepted { .. } => Ok(written(ballot)),
-        Reply::Fenced { fence } => Ok(fenced(fence)),
+        Reply::Accepted { .. } => put_answer(Answer::Written { version: ballot }),
+        Reply::Fenced { fence } => put_answer(Answer::FenceTooLow { seen: fence }),
         Reply::Refused { .. } => {
             let record = store.record(&key).await.map_err(|error| not_served(&error))?;
             if record.is_none_or(|stored| stored.record.accepted > ballot) {
@@ -203,15 +183,8 @@ async fn put_replica(
 /// `DELETE /kv/{key}`
 pub(super) async fn delete(node: &Node, name: &str, version: Option<&Version>) -> Result<CasAnswer, ApiError> {
     let version = version.map(parse_version).transpose()?;
-    match change(node, Key::data(name), Command::Delete { version, fence: None }).await? {
-        Answer::Written { .. } => Ok(CasAnswer {
-            ok: true,
-            current: None,
-            version: None,
-            fence_seen: None,
-        }),
-        other => refused_swap(other),
-    }
+    let command = Command::Delete { version, fence: None };
+    CasAnswer::of_delete(change(node, Key::data(name), command).await?).map_err(internal)
 }
 
 /// `POST /kv/cas`
@@ -228,36 +201,7 @@ pub(super) async fn cas(node: &Node, body: CasBody) -> Result<CasAnswer, ApiErro
         new: body.new.get().into(),
         fence: body.fence,
     };
-    match change(node, Key::data(&body.key), command).await? {
-        Answer::Swapped { version } => Ok(CasAnswer {
-            ok: true,
-            current: None,
-            version: Some(version.into()),
-            fence_seen: None,
-        }),
-        other => refused_swap(other),
-    }
-}
-
-fn refused_swap(answer: Answer) -> Result<CasAnswer, ApiError> {
-    match answer {
-        Answer::NotSwapped { current, version } => {
-            let current = Some(raw(current.as_deref().unwrap_or("null"))?);
-            Ok(CasAnswer {
-                ok: false,
-                current,
-                version: version.map(Version::from),
-                fence_seen: None,
-            })
-        }
-        Answer::FenceTooLow { seen } => Ok(CasAnswer {
-            ok: false,
-            current: None,
-            version: None,
-            fence_seen: Some(seen),
-        }),
-        other => Err(unexpected(&other)),
-    }
+    CasAnswer::of_cas(change(node, Key::data(&body.key), command).await?).map_err(internal)
 }
 
 /// `POST /lock/acquire/{key}`
@@ -277,8 +221,7 @@ pub(super) async fn acquire(
         owner: owner.map(Arc::from),
         ttl_ms,
     };
-    let answer = change(node, Key::lock(name), command).await?;
-    LockAnswer::try_from(answer).map_err(|other| unexpected(&other))
+    LockAnswer::of_lock(change(node, Key::lock(name), command).await?).map_err(internal)
 }
 
 /// `POST /lock/release/{key}`
@@ -286,10 +229,7 @@ pub(super) async fn release(node: &Node, name: &str, token: Option<&str>) -> Res
     let command = Command::Release {
         token: token.map(Arc::from),
     };
-    match change(node, Key::lock(name), command).await? {
-        Answer::Released(ok) => Ok(OkAnswer { ok }),
-        other => Err(unexpected(&other)),
-    }
+    OkAnswer::of_release(change(node, Key::lock(name), command).await?).map_err(internal)
 }
 
 /// `POST /lock/renew/{key}`
@@ -298,8 +238,7 @@ pub(super) async fn renew(node: &Node, name: &str, token: &str, ttl_sec: Option<
         token: token.into(),
         ttl_ms: lock_ttl_ms(ttl_sec)?,
     };
-    let answer = change(node, Key::lock(name), command).await?;
-    LockAnswer::try_from(answer).map_err(|other| unexpected(&other))
+    LockAnswer::of_lock(change(node, Key::lock(name), command).await?).map_err(internal)
 }
 
 fn lock_ttl_ms(ttl_sec: Option<f64>) -> Result<u64, ApiError> {
@@ -384,36 +323,13 @@ fn parse_version(version: &Version) -> Result<Ballot, ApiError> {
         .map_err(|error| ApiError::invalid(format!("version: {error}")))
 }
 
-fn raw(text: &str) -> Result<Box<RawValue>, ApiError> {
-    RawValue::from_string(text.to_owned())
-        .map_err(|error| ApiError::internal(format!("a stored value is no JSON: {error}")))
-}
-
-/// The text names only the answer's variant, because the fields may hold a lock's token.
-fn unexpected(answer: &Answer) -> ApiError {
-    let shown = format!("{answer:?}");
-    let variant = shown.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
-    ApiError::internal(format!("unexpected outcome {variant}"))
+fn internal(error: impl std::fmt::Display) -> ApiError {
+    ApiError::internal(error.to_string())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_unexpected_answer_is_named_without_what_it_holds() {
-        let answer = Answer::Locked {
-            token: "s3cret".into(),
-            fence: 1,
-            expires_at_ms: 2,
-            expires_in_ms: 3,
-        };
-        let error = format!("{:?}", unexpected(&answer));
-        assert!(
-            error.contains("unexpected outcome Locked") && !error.contains("s3cret"),
-            "{error}"
-        );
-    }
 
     /// The expected numbers are those of the standard library's hasher in Rust 1.95.
     #[test]

@@ -2,9 +2,9 @@
 //!
 //! Values travel as raw JSON text ([`RawValue`]), so that a number comes back exactly as it was written.
 
+mod answers;
 mod batch_op;
 mod export;
-mod lock_answer;
 mod request;
 mod token;
 
@@ -15,6 +15,7 @@ use register::Ballot;
 use serde::{Deserialize, Serialize};
 pub use serde_json::value::RawValue;
 
+pub use answers::{AnswerError, stored_value};
 pub use batch_op::{BatchOp, NamedOp};
 pub use export::{ExportItem, ExportPage};
 pub use request::{ParseRequestNameError, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
