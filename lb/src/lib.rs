@@ -9,7 +9,7 @@
 //!
 //! Modules:
 //!
-//! - [`config`](Config): settings. `limits`: every limit and timeout.
+//! - [`config`](Config): settings. `target`: the addresses among them. `limits`: every limit and timeout.
 //! - `worker`: threads, and which one gets a connection. `shared`: the state they use. `watch`: deadlines and the stop
 //!   signal. `buffer`: read buffers. `socket`: a connection with or without TLS.
 //! - `connection`: a client's requests, one after the other. `exchange`: one request, its answer and its retries.
@@ -46,6 +46,7 @@ mod retry;
 mod routes;
 mod shared;
 mod socket;
+mod target;
 mod traces;
 mod transfer;
 mod tunnel;
@@ -80,11 +81,11 @@ use crate::routes::{Routes, Service};
 use crate::shared::Shared;
 use crate::upload::ReplayMemory;
 
-pub use config::{AccessFormat, Config, FaultArgs, LimitArgs, Target, TimeoutArgs};
+pub use config::{AccessFormat, Config, FaultArgs, LimitArgs, TimeoutArgs};
 pub use limits::Timeouts;
 pub use policy::Policy;
 pub use resolve::{Lookup, Resolver, SystemResolver};
-pub use routes::PathRoute;
+pub use target::{PathRoute, Target};
 
 /// `/ready` allows at least this long between two successful lookups, however short the TTL is.
 const RESOLVE_MAX_SILENCE: Duration = Duration::from_secs(60);

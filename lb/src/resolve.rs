@@ -14,8 +14,8 @@ use futures_util::future::join_all;
 use service::{Heartbeat, Shutdown};
 
 use crate::backends::Backends;
-use crate::config::Target;
 use crate::limits::{RESOLVE_RETRY_PAUSE, RESOLVE_TIMEOUT};
+use crate::target::Target;
 
 /// The future result of a lookup.
 pub type Lookup<'a> = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'a>>;

@@ -4,35 +4,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::backends::{Backend, Backends};
-use crate::config::Target;
-
-/// A line of `ROUTES`: `PREFIX=URL`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PathRoute {
-    /// How the paths begin.
-    pub prefix: String,
-    /// Where they lead.
-    pub target: Target,
-}
-
-impl PathRoute {
-    /// Reads `/PREFIX=http://host[:port]`.
-    ///
-    /// # Errors
-    /// What was expected, as a text for the user.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let expected = "/PREFIX=http://host:port is expected";
-        let (prefix, url) = text.trim().split_once('=').ok_or(expected)?;
-        let prefix = prefix.trim_end_matches('/');
-        if !prefix.starts_with('/') || !prefix.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'?') {
-            return Err(expected.to_owned());
-        }
-        Ok(Self {
-            prefix: prefix.to_owned(),
-            target: Target::parse(url)?,
-        })
-    }
-}
 
 /// The servers of one service.
 pub(crate) struct Service {
