@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use http::{HeaderName, HeaderValue};
 use jobs::db::Row;
 use jobs::{DbError, Transaction};
 use requests::Refusal;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 use crate::audit;
-use crate::channels::{Channels, Format, Protocol};
+use crate::channels::{Access, Channels, Configuration, Protocol};
 use crate::health::{self, HealthCheck};
 use crate::vault::Vault;
 
@@ -44,70 +44,6 @@ pub(crate) enum DestinationStatus {
     Maintenance,
     /// It receives what was submitted before, and nothing new.
     Deprecated,
-}
-
-/// Where and how to send.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Configuration {
-    #[serde(default)]
-    pub(crate) protocol: Protocol,
-    pub(crate) endpoint: String,
-    pub(crate) method: String,
-    pub(crate) headers: BTreeMap<String, String>,
-    /// Names of events, in which `*` stands for any text.
-    pub(crate) events: Vec<String>,
-    /// For e-mail.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) formats: Vec<Format>,
-    #[serde(flatten)]
-    pub(crate) access: Access,
-}
-
-/// How to log in, for protocols that need it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Access {
-    /// S3: `us-east-1`, unless another one is named.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) region: Option<String>,
-    /// S3
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) access_key: Option<String>,
-    /// S3
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) secret_key: Option<String>,
-    /// SFTP: the server's public key, as OpenSSH writes it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) host_key: Option<String>,
-    /// SFTP
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) password: Option<String>,
-    /// SFTP: instead of a password, in OpenSSH's format.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) private_key: Option<String>,
-}
-
-impl Access {
-    fn has_login(&self) -> bool {
-        self.password.is_some() || self.private_key.is_some()
-    }
-
-    /// The same with the fields that are here.
-    fn applied_to(self, old: Self) -> Self {
-        // A new login takes the place of the old one, of whatever kind.
-        let (old_password, old_key) = if self.has_login() {
-            (None, None)
-        } else {
-            (old.password, old.private_key)
-        };
-        Self {
-            region: self.region.or(old.region),
-            access_key: self.access_key.or(old.access_key),
-            secret_key: self.secret_key.or(old.secret_key),
-            host_key: self.host_key.or(old.host_key),
-            password: self.password.or(old_password),
-            private_key: self.private_key.or(old_key),
-        }
-    }
 }
 
 /// The fields of a configuration in a request. Those that are missing stay as they are.
@@ -176,19 +112,6 @@ const COLUMNS: &str = "id, name, description, status, configuration, field_mappi
                        old_secret_until, created_at, last_used, usage_count, health_check, is_healthy, checked_at";
 
 impl Configuration {
-    /// A `POST` to this URL.
-    pub(crate) fn post(endpoint: String) -> Self {
-        Self {
-            protocol: Protocol::Rest,
-            endpoint,
-            method: Method::POST.to_string(),
-            headers: BTreeMap::new(),
-            events: Vec::new(),
-            formats: Vec::new(),
-            access: Access::default(),
-        }
-    }
-
     /// Checks the fields. `field` is where they stand in the request.
     pub(crate) fn check(&self, field: &str, channels: &Channels) -> Result<(), Refusal> {
         let refuse = |name: &str, issue: String| Err(Refusal::invalid(format!("{field}{name}"), issue));
@@ -217,14 +140,6 @@ impl Configuration {
             }
         }
         check_texts(&format!("{field}events"), &self.events)
-    }
-
-    /// The headers that the user has chosen.
-    pub(crate) fn header_map(&self) -> HeaderMap {
-        let header = |(name, value): (&String, &String)| {
-            Some((name.parse::<HeaderName>().ok()?, value.parse::<HeaderValue>().ok()?))
-        };
-        self.headers.iter().filter_map(header).collect()
     }
 }
 

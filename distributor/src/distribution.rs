@@ -13,8 +13,8 @@ use uuid::Uuid;
 
 use crate::audit;
 use crate::batch_progress::{self, Place};
-use crate::channels::Protocol;
-use crate::destination::{Configuration, DestinationStatus, server_of};
+use crate::channels::{Configuration, Protocol};
+use crate::destination::{DestinationStatus, server_of};
 use crate::reporting;
 use crate::status;
 use crate::subscriber::Subscriber;

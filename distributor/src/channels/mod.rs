@@ -1,9 +1,10 @@
 //! The ways to a receiver.
 //!
 //! - `rest`: signed requests; `mail`: e-mail; `amqp`: RabbitMQ; `s3` and `sftp`: files
-//! - `readable`: messages for people
+//! - `configuration`: which of them a receiver uses; `readable`: messages for people
 
 mod amqp;
+mod configuration;
 mod mail;
 mod readable;
 mod rest;
@@ -14,62 +15,13 @@ use std::time::Duration;
 
 use http::{HeaderMap, StatusCode};
 use outbound::{Outbound, Reply, SendError};
-use serde::{Deserialize, Serialize};
 
 pub(crate) use self::amqp::Broker;
+pub(crate) use self::configuration::{Access, Configuration, Format, Protocol};
 pub(crate) use self::mail::Mailer;
-use crate::destination::Configuration;
 
 /// How long a receiver may take.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// How a receiver is reached.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub(crate) enum Protocol {
-    /// A signed request over HTTP.
-    #[default]
-    Rest,
-    /// An incoming webhook of Slack, which gets a text.
-    Slack,
-    /// A text by e-mail.
-    Email,
-    /// A message on the operator's RabbitMQ.
-    Amqp,
-    /// An object in a bucket.
-    S3,
-    /// A file on a server.
-    Sftp,
-}
-
-impl Protocol {
-    #[cfg(test)]
-    pub(crate) const ALL: [Self; 6] = [Self::Rest, Self::Slack, Self::Email, Self::Amqp, Self::S3, Self::Sftp];
-
-    /// The name in JSON and in the database.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Rest => "REST",
-            Self::Slack => "SLACK",
-            Self::Email => "EMAIL",
-            Self::Amqp => "AMQP",
-            Self::S3 => "S3",
-            Self::Sftp => "SFTP",
-        }
-    }
-}
-
-/// What an e-mail has besides its text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub(crate) enum Format {
-    /// Nothing.
-    Text,
-    /// A table to look at.
-    Html,
-    /// A table for spreadsheets.
-    Csv,
-}
 
 /// A message on its way to one receiver.
 #[derive(Debug)]

@@ -10,8 +10,8 @@ use percent_encoding::percent_decode_str;
 use rusty_s3::actions::{PutObject, S3Action};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 
+use super::configuration::Configuration;
 use super::{ATTEMPT_TIMEOUT, Message};
-use crate::destination::Configuration;
 
 /// How long a signature is valid.
 const SIGNED_FOR: Duration = Duration::from_mins(5);

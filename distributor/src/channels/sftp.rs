@@ -13,8 +13,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use url::Url;
 
+use super::configuration::Configuration;
 use super::{ATTEMPT_TIMEOUT, Message};
-use crate::destination::Configuration;
 
 /// The port of SSH.
 const PORT: u16 = 22;

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::report::ReportType;
 use super::schedule::Schedule;
-use crate::channels::{Channels, Format, Protocol};
-use crate::destination::{Configuration, TEXT_MAX, server_of};
+use crate::channels::{Channels, Configuration, Format, Protocol};
+use crate::destination::{TEXT_MAX, server_of};
 use crate::distribution::{Receiver, unregistered};
 use crate::filter::{Filter, Filters};
 use crate::subscriber::Subscriber;
