@@ -47,6 +47,7 @@ where
         let asked = asked(&request, is_local);
         let origin = || request.headers().get(ORIGIN).cloned();
         let upgrade = Arc::clone(&upgrade);
+        let (has_body, is_safe) = (!request.body().is_end_stream(), request.method().is_safe());
         let (answer, origin) = match door.check(&asked) {
             Err(refusal) => (Err(refuse(&refusal)), None),
             Ok(Reader::Page) if asked.is_preflight => (Err(permit(request.headers())), None),
@@ -60,6 +61,11 @@ where
                 Ok(answer) => answer.await?.map(Either::Left),
                 Err(own) => own.map(Either::Right),
             };
+            if has_body && (is_safe || !response.status().is_success()) {
+                // The body may be unread. hyper then closes the connection, but says so in the answer only if it has seen the
+                // dropped body before. Without that header, the next request on this connection would fail.
+                tokio::task::yield_now().await;
+            }
             if response.status() == StatusCode::SWITCHING_PROTOCOLS
                 && let Some(next) = response.extensions_mut().remove()
             {

@@ -453,6 +453,37 @@ mod tests {
         shutdown.stop();
     }
 
+    /// Many clients send a body after its head. A proxy would give the same connection to another client.
+    #[tokio::test]
+    async fn an_answer_before_the_body_says_that_the_connection_ends() {
+        let shutdown = Shutdown::new();
+        let refuse = post(async || ApiError::new(http::StatusCode::UNAUTHORIZED, "no key"));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let router = Router::new().route("/", refuse.get(async || "read"));
+        tokio::spawn(serve_router(listener, router, Limits::default(), shutdown.clone()));
+        for (start, status) in [
+            ("POST / HTTP/1.1", "401"),
+            ("POST / HTTP/1.1\r\nexpect: 100-continue", "401"),
+            ("POST / HTTP/1.1\r\nsec-fetch-site: cross-site", "403"),
+            ("GET / HTTP/1.1", "200"),
+        ] {
+            let head = format!("{start}\r\nhost: x\r\ncontent-length: 2\r\n\r\n");
+            let answer = raw(addr, head.as_bytes()).await;
+            assert!(
+                answer[9..].starts_with(status) && answer.contains("connection: close\r\n"),
+                "{start}: {answer}"
+            );
+
+            // With the whole body there, the connection serves the next request.
+            let both = format!("{head}{{}}GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
+            let answers = raw(addr, both.as_bytes()).await;
+            let counts = ["HTTP/1.1 ", "connection: close"].map(|text| answers.matches(text).count());
+            assert_eq!(counts, [2, 1], "{start}: {answers}");
+        }
+        shutdown.stop();
+    }
+
     /// Many clients send everything before they read.
     #[tokio::test]
     async fn who_sends_too_much_learns_it() {
