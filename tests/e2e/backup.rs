@@ -75,3 +75,30 @@ async fn a_backup_with_orders_in_flight_and_a_dead_node_restores_into_an_empty_c
     drop(old);
     all_delivered(&new.http, &services[0].url(), &ids, Duration::from_secs(90)).await;
 }
+
+/// Users keep such files, so format 1 must stay readable.
+#[tokio::test]
+async fn an_old_backup_restores_and_says_how_many_keys_have_expired() {
+    let lines = [
+        r#"{"dronedispatch_backup":1,"begun_at_ms":0}"#,
+        r#"{"key":"gone","value":1,"expires_at_ms":1000}"#,
+        r#"{"key":"kept","value":[1.5,null],"fence":7}"#,
+        r#"{"keys":2,"crc32":181311759}"#,
+    ];
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, lines.join("\n")).expect("a file");
+    let kv = KvCluster::start_with(&[]).await;
+    let said = dronedispatch(&["restore", &file.path().display().to_string(), "--url", &kv.front.url()])
+        .await
+        .expect("a restore");
+    assert!(
+        said.starts_with("restored 1 ") && said.contains("1 more had expired"),
+        "{said}"
+    );
+    let items = kv.client().export("").await.expect("a page").items;
+    let found: Vec<_> = items
+        .iter()
+        .map(|item| (item.key.as_str(), item.value.get(), item.fence))
+        .collect();
+    assert_eq!(found, [("kept", "[1.5,null]", Some(7))]);
+}

@@ -22,7 +22,7 @@ struct Header {
 /// The count of the keys, and the CRC-32 of their lines without line ends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Trailer {
-    keys: u64,
+    pub(super) keys: u64,
     crc32: u32,
 }
 

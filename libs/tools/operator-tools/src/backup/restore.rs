@@ -54,7 +54,10 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<String> {
         patiently(|| kv.put(REVISION, &revision.value)).await?;
     }
     patiently(|| kv.delete(UNFINISHED)).await?;
-    Ok(format!("restored {progress}"))
+    Ok(match trailer.keys.saturating_sub(progress.keys as u64) {
+        0 => format!("restored {progress}"),
+        expired => format!("restored {progress}; {expired} more had expired since the backup"),
+    })
 }
 
 /// API keys and the audit log do not count: a closed KV writes them by itself.
