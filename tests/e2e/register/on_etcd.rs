@@ -118,9 +118,11 @@ async fn is_told(kv: &Kv, watch: &mut kv_client::Watch) {
         versions.len() == 5
     })
     .await;
+    // Signs of life do not extend it.
+    let deadline = tokio::time::Instant::now() + WITHIN;
     for version in versions {
         loop {
-            match tokio::time::timeout(WITHIN, watch.next())
+            match tokio::time::timeout_at(deadline, watch.next())
                 .await
                 .expect("an event in time")
                 .expect("an unbroken stream")

@@ -165,17 +165,18 @@ impl Cluster {
     }
 }
 
-/// A leader that is cut off believes in its own term for a while, so the term counts first.
 fn best(all: &[Health]) -> usize {
-    let rank = |health: &Health| {
-        (
-            health.is_up(),
-            health.error.is_none(),
-            health.status.raft_term,
-            health.is_leader(),
-        )
-    };
     (0..all.len()).max_by_key(|&member| rank(&all[member])).unwrap_or(0)
+}
+
+/// A leader that is cut off believes in its own term for a while, so the term counts first.
+fn rank(health: &Health) -> impl Ord + use<> {
+    (
+        health.is_up(),
+        health.error.is_none(),
+        health.status.raft_term,
+        health.is_leader(),
+    )
 }
 
 /// A watch at one member.
@@ -190,10 +191,11 @@ impl Watch<'_> {
     /// The next answer, however long that takes. Cancel-safe.
     ///
     /// # Errors
-    /// The watch has ended, also because its member is down. A connection may die without a sign.
+    /// The watch has ended, also because its member is down or another one leads. A connection may die without a sign. A follower
+    /// that the leader does not hear looks healthy, but gets no more changes.
     pub async fn next(&mut self) -> Result<WatchResponse, Error> {
-        self.cluster
-            .unless(|all| !all[self.member].is_up(), self.answers.next())
-            .await
+        let member = self.member;
+        let is_behind = |all: &Vec<Health>| !all[member].is_up() || rank(&all[best(all)]) > rank(&all[member]);
+        self.cluster.unless(is_behind, self.answers.next()).await
     }
 }
