@@ -39,7 +39,7 @@ mod watch;
 use std::sync::Arc;
 
 use access::{Access, KeySource};
-use service::http::serve;
+use service::http::serve_short_cuts;
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
@@ -78,7 +78,7 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
         &access,
     );
     access.start(&tasks);
-    serve(listener, move |_| routes.clone(), access.limits(), shutdown).await;
+    serve_short_cuts(listener, routes, access.limits(), shutdown).await;
     tasks.stop().await;
     ops.engine.stop().await;
     Ok(())

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use service::clock::{WallClock, system_clock};
-use service::http::serve;
+use service::http::serve_short_cuts;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
@@ -39,7 +39,7 @@ impl Node {
             store.end_waits();
         });
         let routes = http::all_routes(Arc::new(self.clone()), tasks.clone(), self.metrics.clone());
-        serve(listener, move |_| routes.clone(), self.access.limits(), shutdown).await;
+        serve_short_cuts(listener, routes, self.access.limits(), shutdown).await;
         tasks.stop().await;
         self.store.close().await;
     }

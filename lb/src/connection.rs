@@ -264,7 +264,7 @@ impl Connection {
             let error = ProxyError::MethodNotAllowed { method, path };
             return Some(self.refuse(&error, keep_alive).await && keep_alive);
         }
-        let allowed = Box::pin(shared.access.check(self.entry.credential.text(), Right::Metrics)).await;
+        let allowed = shared.access.check(self.entry.credential.text(), Right::Metrics).await;
         let (status, kind, body) = match allowed {
             _ if path == "/ready" => {
                 let readiness = shared.tasks.readiness();

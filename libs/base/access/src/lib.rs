@@ -6,7 +6,7 @@
 //! - [`credential`]: finds the key, JWT or cookie in its headers. `token`: the form of our own.
 //! - `authenticator`: whose that is. It asks `secret` for derived keys, `mirror` for stored ones and sessions, and `jwt`.
 //!
-//! Beside that, `api` makes and removes keys and sessions, as [`openapi`] describes. `record` is what is kept of them, and `store`
+//! Beside that, `api` makes and removes keys and sessions, as `openapi` describes. `record` is what is kept of them, and `store`
 //! seals it in the KV.
 
 mod api;
@@ -16,6 +16,7 @@ pub mod credential;
 mod guard;
 mod jwt;
 mod mirror;
+#[cfg(feature = "testing")]
 pub mod openapi;
 mod record;
 mod secret;
@@ -29,6 +30,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use http::HeaderValue;
 use http_client::{Credentials, Tls};
 use kv_client::{Kv, KvError, Options};
@@ -188,11 +190,15 @@ impl Access {
     ///
     /// # Errors
     /// 401, 403, or 503 if that cannot be known now.
-    pub async fn check(&self, credential: Option<&str>, right: Right) -> Result<(), ApiError> {
-        match &self.authenticator {
-            Some(authenticator) => guard::authorize(&authenticator.check(credential, false).await?.principal, right),
-            None => Ok(()),
-        }
+    pub fn check<'a>(&'a self, credential: Option<&'a str>, right: Right) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async move {
+            match &self.authenticator {
+                Some(authenticator) => {
+                    guard::authorize(&authenticator.check(credential, false).await?.principal, right)
+                }
+                None => Ok(()),
+            }
+        })
     }
 
     /// Makes a token that logs an administrator in, once and within ten minutes; `None` in an open installation.

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 use service::http::openapi::{Operation, merged, named, object};
 
-use crate::api::{AUDIT_LIMIT, AUDIT_LIMIT_MAX, LIFETIME_MAX_SEC, NAME_MAX_CHARS, OVERLAP_SEC, ROLES_MAX};
+use crate::api::keys::{LIFETIME_MAX_SEC, NAME_MAX_CHARS, OVERLAP_SEC, ROLES_MAX};
+use crate::api::{AUDIT_LIMIT, AUDIT_LIMIT_MAX};
 
 /// The tag of these calls, and its description.
 pub const TAG: (&str, &str) = ("access", "Keys, sessions and the audit log; 404 without `SECURE=1`");

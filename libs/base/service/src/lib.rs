@@ -27,24 +27,21 @@ pub mod clock;
 pub mod door;
 pub mod files;
 pub mod http;
-pub mod logging;
 pub mod metrics;
 pub mod net;
 pub mod program;
-pub mod secrets;
-pub mod settings;
 pub mod shutdown;
 pub mod tasks;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod traces;
-pub mod visible;
-pub mod wrap;
 
+pub use logging::visible;
 /// The allocator for programs that handle many small, short-lived allocations, mostly JSON. Each of them sets it in its
 /// `main.rs`.
 pub use mimalloc::MiMalloc as Allocator;
 pub use program::Running;
+pub use settings::{secrets, wrap};
 pub use shutdown::Shutdown;
 pub use tasks::{Heartbeat, Tasks};
-pub use tls;
+pub use {logging, settings, tls};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use h2::client::SendRequest;
 use http::header::{CONTENT_TYPE, TE};
 use http::uri::{Authority, PathAndQuery, Scheme};
@@ -42,11 +43,15 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port` and logs in.
+    /// Connects to `host:port` and logs in. The future is boxed, so that HTTP/2 is compiled only in this crate.
     ///
     /// # Errors
     /// [`Error::Unreachable`], or the member's refusal of the user.
-    pub async fn open(address: &str, security: &Security) -> Result<Self, Error> {
+    pub fn open<'a>(address: &'a str, security: &'a Security) -> BoxFuture<'a, Result<Self, Error>> {
+        Box::pin(Self::log_in(address, security))
+    }
+
+    async fn log_in(address: &str, security: &Security) -> Result<Self, Error> {
         let connected = Self::connect(address, security.tls.as_ref()).await;
         let mut connection = connected.map_err(|error| Error::Unreachable(format!("{address}: {error}")))?;
         if let Some((name, password)) = security.login.clone() {

@@ -1,6 +1,6 @@
 //! `/keys`, `/session` and `/audit`. Gateways serve them, and so do kvfronts, for those who run the KV alone.
 
-mod keys;
+pub(crate) mod keys;
 mod sessions;
 
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use service::auth::{Principal, Right};
 use service::http::{ApiError, Json, Query, Routes};
 
-pub(crate) use self::keys::{LIFETIME_MAX_SEC, NAME_MAX_CHARS, OVERLAP_SEC, ROLES_MAX};
+use self::keys::NAME_MAX_CHARS;
 pub(crate) use self::sessions::login_token;
 use crate::audit::{Call, Event};
 use crate::authenticator::{Authenticator, Stored};

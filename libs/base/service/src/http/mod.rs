@@ -21,7 +21,7 @@ pub use event_stream::event_stream;
 pub use extract::{Json, Packed, Path, Query, body_text, not_json, packed};
 pub use measured::RequestMetrics;
 pub use routes::{Server, detached, health, readiness, rendered, with_common_routes, with_measured_routes};
-pub use serve::{Limits, serve, serve_router};
+pub use serve::{Limits, serve, serve_router, serve_short_cuts};
 pub use short_cut::{ShortCut, ShortCuts};
 pub use table::Routes;
 pub use traced::Traced;

@@ -11,6 +11,7 @@ use axum::extract::{DefaultBodyLimit, MatchedPath, Request};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use tokio::runtime::Handle;
@@ -207,11 +208,16 @@ impl<F: Future<Output: Send> + Send> Future for Detached<F> {
 
 impl<F: Future<Output: Send> + Send> Drop for Detached<F> {
     fn drop(&mut self) {
-        if let Some(work) = self.0.take()
-            && let Ok(runtime) = Handle::try_current()
-        {
-            runtime.spawn(work);
+        if let Some(work) = self.0.take() {
+            finish(Box::pin(work.map(drop)));
         }
+    }
+}
+
+/// Takes boxed work, so that the code of a task is compiled once and not for each handler.
+fn finish(work: BoxFuture<'static, ()>) {
+    if let Ok(runtime) = Handle::try_current() {
+        runtime.spawn(work);
     }
 }
 

@@ -2,24 +2,24 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{Request, Response};
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::Service;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use tls::{ClientCertificate, Tls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 
 use super::guarded::guarded;
 use super::refusals::RefusalRewriter;
+use super::short_cut::ShortCuts;
 use super::write_timeout::WriteTimeout;
 use crate::auth::{COORDINATOR, Peer};
 use crate::door::{Door, DoorArgs};
@@ -70,15 +70,24 @@ impl Default for Limits {
 }
 
 /// Serves an axum router until `shutdown`. Then it accepts no more connections, lets current answers finish within the
-/// grace period, and returns. The future is boxed, so that the server is compiled once for all services.
+/// grace period, and returns.
 pub fn serve_router(
     listener: TcpListener,
     router: Router,
     limits: Limits,
     shutdown: Shutdown,
-) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-    let service = TowerToHyperService::new(router);
-    Box::pin(serve(listener, move |_| service.clone(), limits, shutdown))
+) -> BoxFuture<'static, ()> {
+    serve_short_cuts(listener, router.into(), limits, shutdown)
+}
+
+/// Like [`serve_router`], for a router with short cuts. The future is boxed, so that one server is compiled for all services.
+pub fn serve_short_cuts(
+    listener: TcpListener,
+    routes: ShortCuts,
+    limits: Limits,
+    shutdown: Shutdown,
+) -> BoxFuture<'static, ()> {
+    Box::pin(serve(listener, move |_| routes.clone(), limits, shutdown))
 }
 
 /// Like [`serve_router`], for a hyper service that is created for each connection from the client's address.
@@ -146,7 +155,7 @@ where
                 ended = &mut connection => (ended, false),
                 () = &mut distrusted => return,
                 _ = stopping.changed() => {
-                    Pin::new(&mut connection).graceful_shutdown();
+                    std::pin::Pin::new(&mut connection).graceful_shutdown();
                     ((&mut connection).await, true)
                 }
             };

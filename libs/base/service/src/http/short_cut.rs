@@ -109,8 +109,7 @@ impl ShortCut {
 #[derive(Debug, Clone)]
 pub struct ShortCuts {
     router: TowerToHyperService<Router>,
-    short_cuts: Arc<[ShortCut]>,
-    requests: RequestMetrics,
+    short_cuts: Arc<[(ShortCut, RequestMetrics)]>,
 }
 
 impl ShortCuts {
@@ -120,8 +119,17 @@ impl ShortCuts {
     pub fn new(router: Router, short_cuts: Vec<ShortCut>, requests: RequestMetrics) -> Self {
         Self {
             router: TowerToHyperService::new(router),
-            short_cuts: short_cuts.into(),
-            requests,
+            short_cuts: short_cuts.into_iter().zip(std::iter::repeat(requests)).collect(),
+        }
+    }
+}
+
+impl From<Router> for ShortCuts {
+    /// A router without short cuts.
+    fn from(router: Router) -> Self {
+        Self {
+            router: TowerToHyperService::new(router),
+            short_cuts: Arc::new([]),
         }
     }
 }
@@ -132,13 +140,14 @@ impl hyper::service::Service<hyper::Request<Incoming>> for ShortCuts {
     type Future = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
 
     fn call(&self, request: hyper::Request<Incoming>) -> Self::Future {
-        let Some(short_cut) = self.short_cuts.iter().find(|short_cut| short_cut.takes(&request)) else {
+        let Some((short_cut, requests)) = self.short_cuts.iter().find(|(short_cut, _)| short_cut.takes(&request))
+        else {
             return Box::pin(self.router.call(request));
         };
         let (method, route) = (label_of(&short_cut.method), Route::Fixed(short_cut.route));
-        let answering = self.requests.begin(method, &route, request.headers());
+        let answering = requests.begin(method, &route, request.headers());
         let answer = (short_cut.handler)(request.map(Body::new));
-        let requests = self.requests.clone();
+        let requests = requests.clone();
         Box::pin(async move { Ok(requests.measure(method, route, answering, answer).await) })
     }
 }

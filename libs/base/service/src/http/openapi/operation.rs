@@ -1,8 +1,7 @@
 //! The description of one call.
 
+use http::StatusCode;
 use serde_json::{Map, Value, json};
-
-use super::response_name;
 
 /// A builder for the description of a call.
 #[derive(Debug, Clone)]
@@ -80,4 +79,12 @@ pub(super) fn add_error(operation: &mut Value, status: u16) {
     if response.is_null() {
         *response = json!({"$ref": format!("#/components/responses/{}", response_name(status))});
     }
+}
+
+/// The name of an error response in the document, such as `TooManyRequests`.
+pub(super) fn response_name(status: u16) -> String {
+    let reason = StatusCode::from_u16(status)
+        .ok()
+        .and_then(|status| status.canonical_reason());
+    reason.unwrap_or("Error").replace(' ', "")
 }

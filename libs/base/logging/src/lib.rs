@@ -7,9 +7,13 @@
 //! A line that is logged while a request is handled has the ids of the request and its trace (`request_id`,
 //! `trace_id`), if there are any.
 
+pub mod visible;
+
 use std::fmt;
 use std::io::IsTerminal;
 
+use settings::secrets::hide_passwords;
+use settings::{CommonArgs, LogFormat, SettingError};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
@@ -18,8 +22,6 @@ use tracing_subscriber::fmt::format::{self, DefaultFields, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::secrets::hide_passwords;
-use crate::settings::{CommonArgs, LogFormat, SettingError};
 use crate::visible::visible_in_line;
 
 /// Libraries whose lines are left out unless the filter names them, because our own lines already report the same

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use clap::{Arg, ArgMatches, Command, Id};
 
-use crate::settings::{SettingError, is_set};
+use crate::{SettingError, is_set};
 
 /// Largest secret, bytes.
 const SECRET_MAX_BYTES: u64 = 64 * 1024;
@@ -23,7 +23,7 @@ const HIDDEN: &str = "***";
 const RANDOM_BYTES_VARIABLE: &str = "SECRET_FILE";
 
 /// Shortest secret of an installation, in bytes.
-pub(crate) const RANDOM_BYTES_MIN: usize = 32;
+pub const RANDOM_BYTES_MIN: usize = 32;
 
 /// How our API keys, session cookies and log-in links begin.
 pub const KEY_PREFIX: &str = "dd_";

@@ -7,6 +7,9 @@
 //! - A variable that is set but empty counts as not set. Compose passes an empty variable if its user left it out.
 //! - Secret settings are declared with `hide_env_values = true`, see [`crate::secrets`].
 
+pub mod secrets;
+pub mod wrap;
+
 use std::ffi::{OsStr, OsString};
 use std::num::NonZeroUsize;
 
