@@ -73,7 +73,10 @@ pub enum OpError {
 
 impl From<AnswerError> for OpError {
     fn from(error: AnswerError) -> Self {
-        tracing::error!(%error, "an answer that does not belong to the operation");
+        match error {
+            AnswerError::NotJson(_) => tracing::error!(%error, "a stored value is damaged"),
+            AnswerError::Unexpected(_) => tracing::error!(%error, "an answer that does not belong to the operation"),
+        }
         Self::Internal(error.to_string())
     }
 }
