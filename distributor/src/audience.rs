@@ -56,10 +56,10 @@ impl Audience {
         tx: &mut dyn Transaction,
         vault: &Vault,
         now: i64,
-    ) -> Result<Heard, Refusal> {
+    ) -> Result<Routing, Refusal> {
         let decision = rules::decide(&self.rules, event, &self.destinations);
         if decision.is_dropped {
-            return Ok(Heard::default());
+            return Ok(Routing::default());
         }
         let event = &Event {
             payload: decision.payload.as_deref().unwrap_or(event.payload),
@@ -83,7 +83,7 @@ impl Audience {
             let id = receiver.destination_id.clone();
             id.is_none_or(|id| known.insert(id))
         });
-        Ok(Heard {
+        Ok(Routing {
             receivers,
             priority: decision.priority,
             payload: decision.payload,
@@ -93,7 +93,7 @@ impl Audience {
 
 /// What becomes of an event.
 #[derive(Debug, Default)]
-pub(crate) struct Heard {
+pub(crate) struct Routing {
     pub(crate) receivers: Vec<Receiver>,
     /// Set by a rule.
     pub(crate) priority: Option<PriorityName>,

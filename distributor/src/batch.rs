@@ -46,7 +46,7 @@ pub(crate) struct Options {
 
 /// What was accepted.
 #[derive(Debug, Clone)]
-pub(crate) struct Accepted {
+pub(crate) struct BatchReceipt {
     pub(crate) id: String,
     pub(crate) distributions: Vec<String>,
     /// False for a repetition.
@@ -101,7 +101,7 @@ impl Batch {
         vault: &Vault,
         owner: &str,
         now: i64,
-    ) -> Result<Accepted, Refusal> {
+    ) -> Result<BatchReceipt, Refusal> {
         let key = self.options.idempotency_key.as_deref();
         // The id finds it after a commit whose answer was lost.
         let known = tx.query(
@@ -114,7 +114,7 @@ impl Batch {
                 return Err(Refusal::OtherBody(id));
             }
             let distributions = distributions_of(tx, &id)?;
-            return Ok(Accepted {
+            return Ok(BatchReceipt {
                 id,
                 distributions,
                 is_new: false,
@@ -156,7 +156,7 @@ impl Batch {
             distribution::update(tx, vault, &id, now)?;
         }
         advance(tx, vault, id, now)?;
-        Ok(Accepted {
+        Ok(BatchReceipt {
             id: id.to_owned(),
             distributions,
             is_new: true,

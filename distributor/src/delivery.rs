@@ -19,8 +19,8 @@ use service::metrics::Metrics;
 use crate::channels::{Channels, Message, Protocol};
 use crate::destination::{self, DestinationStatus};
 use crate::distribution::refresh;
-use crate::health::{self, Checked};
-use crate::reporting::{self, Due, Source};
+use crate::health::{self, CheckResult};
+use crate::reporting::{self, DueReports, Source};
 use crate::vault::Vault;
 use crate::webhook;
 
@@ -46,7 +46,7 @@ pub(crate) struct Deliverer {
 }
 
 /// What the database says about a delivery.
-enum Found {
+enum Lookup {
     /// With the number of failures that are repeated.
     Message(Box<Message>, Option<i64>),
     /// Nothing is sent now.
@@ -58,23 +58,23 @@ enum Found {
 pub(crate) struct Attempt {
     outcome: Outcome,
     /// None if nothing was sent.
-    sent: Option<Sent>,
+    sent: Option<Exchange>,
     /// The receiver says that it will never take anything again.
     is_gone: bool,
 }
 
 /// What a job gave.
 #[derive(Debug)]
-pub(crate) enum Tried {
+pub(crate) enum JobResult {
     Delivery(Attempt),
     /// None if the destination has no health check any more.
-    Check(Option<Checked>),
+    Check(Option<CheckResult>),
     /// None if there is no such subscription any more.
-    Reports(Option<Due>),
+    Reports(Option<DueReports>),
 }
 
 #[derive(Debug)]
-struct Sent {
+struct Exchange {
     at: i64,
     took_ms: i64,
     status: Option<u16>,
@@ -113,8 +113,8 @@ impl Deliverer {
             is_gone: false,
         };
         match self.db.read(move |tx| load(tx, &vault, &id, now)).await {
-            Ok(Found::Message(message, retries)) => self.send(&message, retries).await,
-            Ok(Found::Nothing(outcome)) => nothing(outcome),
+            Ok(Lookup::Message(message, retries)) => self.send(&message, retries).await,
+            Ok(Lookup::Nothing(outcome)) => nothing(outcome),
             Err(error) => {
                 tracing::warn!(delivery = job.id, %error, "a delivery waits: it cannot be read");
                 nothing(Outcome::Later(now + DATABASE_PAUSE_MS))
@@ -122,25 +122,25 @@ impl Deliverer {
         }
     }
 
-    async fn check_health(&self, job: &Job) -> Option<Checked> {
+    async fn check_health(&self, job: &Job) -> Option<CheckResult> {
         let (id, vault, now) = (job.body.clone(), Arc::clone(&self.vault), self.clock.now());
         let destination = self.db.read(move |tx| destination::find(tx, &vault, &id)).await;
         match destination {
             Ok(destination) => Some(destination?.health_check?.ask(&self.channels.http, now).await),
             Err(error) => {
                 tracing::warn!(destination = job.body, %error, "a health check waits: its destination cannot be read");
-                Some(Checked::unknown(now + DATABASE_PAUSE_MS))
+                Some(CheckResult::unknown(now + DATABASE_PAUSE_MS))
             }
         }
     }
 
-    async fn make_reports(&self, job: &Job) -> Option<Due> {
+    async fn make_reports(&self, job: &Job) -> Option<DueReports> {
         let (id, vault, now) = (job.body.clone(), Arc::clone(&self.vault), self.clock.now());
         match self.db.read(move |tx| reporting::find(tx, &vault, &id)).await {
             Ok(subscription) => Some(subscription?.reports(&self.reports, now).await),
             Err(error) => {
                 tracing::warn!(subscription = job.body, %error, "a report waits: its subscription cannot be read");
-                Some(Due::Waits)
+                Some(DueReports::Waits)
             }
         }
     }
@@ -149,7 +149,7 @@ impl Deliverer {
         let at = self.clock.now();
         let result = self.channels.send(message, at).await;
         let reply = result.as_ref().ok();
-        let sent = Sent {
+        let sent = Exchange {
             at,
             took_ms: (self.clock.now() - at).max(0),
             status: reply.map(|reply| reply.status.as_u16()),
@@ -210,7 +210,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     text.trim().parse().ok().map(Duration::from_secs)
 }
 
-fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<Found, DbError> {
+fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<Lookup, DbError> {
     let rows = tx.query(
         "SELECT destination_id, target, data_type, created_at, max_retries, payload
          FROM distribution_deliveries
@@ -220,7 +220,7 @@ fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<F
         &[id.into()],
     )?;
     let dead = |error: &str| {
-        Ok(Found::Nothing(Outcome::Dead {
+        Ok(Lookup::Nothing(Outcome::Dead {
             error: error.to_owned(),
         }))
     };
@@ -240,7 +240,7 @@ fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<F
                 DestinationStatus::Inactive => return dead("the destination is inactive"),
                 // The lane pauses, so the other deliveries are not even looked at.
                 DestinationStatus::Maintenance => {
-                    return Ok(Found::Nothing(Outcome::Unavailable {
+                    return Ok(Lookup::Nothing(Outcome::Unavailable {
                         error: "the destination is in maintenance".to_owned(),
                         retry_after: Some(MAINTENANCE_PAUSE),
                     }));
@@ -264,18 +264,18 @@ fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<F
         configuration,
         secrets: if is_signed { secrets } else { Vec::new() },
     };
-    Ok(Found::Message(Box::new(message), row.get(4)?))
+    Ok(Lookup::Message(Box::new(message), row.get(4)?))
 }
 
 impl Handler for Deliverer {
-    type Result = Tried;
+    type Result = JobResult;
 
-    fn attempt<'a>(&'a self, job: &'a Job) -> Pin<Box<dyn Future<Output = Tried> + Send + 'a>> {
+    fn attempt<'a>(&'a self, job: &'a Job) -> Pin<Box<dyn Future<Output = JobResult> + Send + 'a>> {
         Box::pin(async move {
             match job.kind.as_str() {
-                health::KIND => Tried::Check(self.check_health(job).await),
-                reporting::KIND => Tried::Reports(self.make_reports(job).await),
-                _ => Tried::Delivery(self.try_to_deliver(job).await),
+                health::KIND => JobResult::Check(self.check_health(job).await),
+                reporting::KIND => JobResult::Reports(self.make_reports(job).await),
+                _ => JobResult::Delivery(self.try_to_deliver(job).await),
             }
         })
     }
@@ -284,13 +284,13 @@ impl Handler for Deliverer {
         &self,
         tx: &mut dyn Transaction,
         job: &Job,
-        result: Option<&Tried>,
+        result: Option<&JobResult>,
         now: i64,
     ) -> Result<Settled, SettleError> {
         let result = match result {
-            Some(Tried::Check(checked)) => return health::record(tx, job, checked.as_ref(), now),
-            Some(Tried::Reports(due)) => return reporting::record(tx, &self.vault, job, due.as_ref(), now),
-            Some(Tried::Delivery(attempt)) => Some(attempt),
+            Some(JobResult::Check(checked)) => return health::record(tx, job, checked.as_ref(), now),
+            Some(JobResult::Reports(due)) => return reporting::record(tx, &self.vault, job, due.as_ref(), now),
+            Some(JobResult::Delivery(attempt)) => Some(attempt),
             None => None,
         };
         let expired = Outcome::Dead {
@@ -356,7 +356,7 @@ fn is_in_maintenance(tx: &mut dyn Transaction, job: &Job) -> Result<bool, DbErro
 fn record_attempt(
     tx: &mut dyn Transaction,
     job: &Job,
-    sent: &Sent,
+    sent: &Exchange,
     status: &str,
     error: Option<&str>,
 ) -> Result<(), DbError> {

@@ -231,7 +231,7 @@ impl<'a> NewDistribution<'a> {
     }
 }
 
-/// Brings the status of a distribution in line with its deliveries. Its first end has consequences, see [`Ended`].
+/// Brings the status of a distribution in line with its deliveries. Its first end has consequences, see [`Completion`].
 pub(crate) fn refresh(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<(), Refusal> {
     match update(tx, vault, id, now)? {
         Some(batch) => batch_progress::advance(tx, vault, &batch, now),
@@ -250,7 +250,7 @@ pub(crate) fn update(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64
 
 /// A distribution that has ended for the first time.
 #[derive(Debug)]
-struct Ended {
+struct Completion {
     id: String,
     owner: String,
     tenant_id: String,
@@ -261,7 +261,7 @@ struct Ended {
     is_completed: bool,
 }
 
-impl Ended {
+impl Completion {
     /// Sends the status to the `callback_url`, and the event `report_distributed` for a report.
     fn tell(&self, tx: &mut dyn Transaction, vault: &Vault, now: i64) -> Result<(), Refusal> {
         if let Some(callback) = &self.callback_url {
@@ -289,7 +289,7 @@ pub(crate) fn sealed_callback(vault: &Vault, url: &str) -> Result<Receiver, Refu
 }
 
 /// Computes the status of a distribution from those of its deliveries.
-fn compute_status(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<Option<Ended>, DbError> {
+fn compute_status(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<Option<Completion>, DbError> {
     // Two deliveries that end at once must see each other.
     tx.execute(
         "UPDATE distribution_jobs SET status = status WHERE id = $1",
@@ -327,7 +327,7 @@ fn compute_status(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<Option
     if open > 0 || row.get::<i64>(0)? != 0 {
         return Ok(None);
     }
-    let ended = Ended {
+    let ended = Completion {
         id: id.to_owned(),
         owner: row.get(1)?,
         tenant_id: row.get(2)?,

@@ -36,13 +36,13 @@ fn usual_timeout() -> u32 {
 
 /// What a check has found.
 #[derive(Debug)]
-pub(crate) struct Checked {
+pub(crate) struct CheckResult {
     /// None if nobody was asked.
     is_healthy: Option<bool>,
     next_at: i64,
 }
 
-impl Checked {
+impl CheckResult {
     /// To be asked at this time.
     pub(crate) fn unknown(next_at: i64) -> Self {
         Self {
@@ -70,7 +70,7 @@ impl HealthCheck {
     }
 
     /// Asks once.
-    pub(crate) async fn ask(&self, outbound: &Outbound, now: i64) -> Checked {
+    pub(crate) async fn ask(&self, outbound: &Outbound, now: i64) -> CheckResult {
         let request = Request {
             method: Method::GET,
             url: &self.endpoint,
@@ -80,7 +80,7 @@ impl HealthCheck {
             reply_max_bytes: SHORT_REPLY_BYTES,
         };
         let reply = outbound.send(request).await;
-        Checked {
+        CheckResult {
             is_healthy: Some(reply.is_ok_and(|reply| reply.status.is_success())),
             next_at: now + i64::from(self.interval_seconds) * 1_000,
         }
@@ -111,7 +111,7 @@ pub(crate) fn plan(tx: &mut dyn Transaction, destination: &Destination, now: i64
 pub(crate) fn record(
     tx: &mut dyn Transaction,
     job: &Job,
-    checked: Option<&Checked>,
+    checked: Option<&CheckResult>,
     now: i64,
 ) -> Result<Settled, SettleError> {
     let Some(checked) = checked else {

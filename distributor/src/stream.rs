@@ -131,14 +131,14 @@ pub(crate) fn sweep(tx: &mut dyn Transaction, before: i64, max: i64) -> Result<u
 
 /// An event with its number.
 #[derive(Debug)]
-pub(crate) struct Numbered {
+pub(crate) struct NumberedEvent {
     pub(crate) number: i64,
     kind: String,
     /// JSON in one line
     pub(crate) message: String,
 }
 
-impl Numbered {
+impl NumberedEvent {
     fn read(row: &Row) -> Result<Self, DbError> {
         let (number, kind): (i64, String) = (row.get(0)?, row.get(1)?);
         let (routing, payload): (String, String) = (row.get(3)?, row.get(4)?);
@@ -280,7 +280,7 @@ impl Streams {
             // 0 is before all events.
             Some(after) if after == 0 || (oldest - 1..=head).contains(&after) => after,
             Some(_) => {
-                waiting.push_back(Numbered::gap(oldest - 1, now));
+                waiting.push_back(NumberedEvent::gap(oldest - 1, now));
                 oldest - 1
             }
         };
@@ -308,14 +308,14 @@ pub(crate) struct Reader {
     /// The last number that was looked at.
     pub(crate) at: i64,
     newest: watch::Receiver<i64>,
-    waiting: VecDeque<Numbered>,
+    waiting: VecDeque<NumberedEvent>,
     kept_open_at: i64,
     _place: OwnedSemaphorePermit,
 }
 
 impl Reader {
     /// The next event. None when the distributor stops, or its database fails; the reader comes back then.
-    pub(crate) async fn next(&mut self) -> Option<Numbered> {
+    pub(crate) async fn next(&mut self) -> Option<NumberedEvent> {
         loop {
             if let Some(event) = self.waiting.pop_front() {
                 if event.kind == GAP || self.wants(&event.kind) {
@@ -352,7 +352,7 @@ impl Reader {
         self.kinds.is_empty() || self.kinds.iter().any(|pattern| matches(pattern, kind))
     }
 
-    async fn page(&self) -> Result<Vec<Numbered>, DbError> {
+    async fn page(&self) -> Result<Vec<NumberedEvent>, DbError> {
         let (owner, feed, at) = (self.owner.clone(), self.feed.clone(), self.at);
         let rows = self.streams.db.read(move |tx| {
             tx.query(
@@ -370,6 +370,6 @@ impl Reader {
                 ],
             )
         });
-        rows.await?.iter().map(Numbered::read).collect()
+        rows.await?.iter().map(NumberedEvent::read).collect()
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use crate::audience::{Audience, Heard};
+use crate::audience::{Audience, Routing};
 use crate::audit;
 use crate::batch_progress::Place;
 use crate::channels::{Channels, Configuration, Protocol};
@@ -79,7 +79,7 @@ struct Target {
 
 /// What was accepted.
 #[derive(Debug, Clone)]
-pub(crate) struct Accepted {
+pub(crate) struct Receipt {
     pub(crate) id: String,
     pub(crate) destinations: i64,
     pub(crate) callback_registered: bool,
@@ -174,7 +174,7 @@ impl Submission {
         vault: &Vault,
         owner: &str,
         now: i64,
-    ) -> Result<Accepted, Refusal> {
+    ) -> Result<Receipt, Refusal> {
         let key = self.options.idempotency_key.as_deref();
         if let Some(key) = key
             && let Some(earlier) = find_by_key(tx, owner, key, hash)?
@@ -198,7 +198,7 @@ impl Submission {
         tx: &mut dyn Transaction,
         vault: &Vault,
         now: i64,
-    ) -> Result<Accepted, Refusal> {
+    ) -> Result<Receipt, Refusal> {
         let owner = audience.owner.as_str();
         let event = Event {
             kind: &self.data_type,
@@ -209,9 +209,9 @@ impl Submission {
         let heard = if self.is_published() {
             audience.hear(&event, tx, vault, now)?
         } else {
-            Heard {
+            Routing {
                 receivers: self.receivers(&audience.destinations, vault)?,
-                ..Heard::default()
+                ..Routing::default()
             }
         };
         let timeout_ms = self
@@ -239,7 +239,7 @@ impl Submission {
         let id = distribution.store(tx, &heard.receivers, now)?;
         let details = json!({ "data_type": self.data_type, "destinations": heard.receivers.len() });
         audit::note(tx, owner, "submit", ("distribution", &id), &details, now)?;
-        Ok(Accepted {
+        Ok(Receipt {
             id,
             destinations: i64::try_from(heard.receivers.len()).unwrap_or(i64::MAX),
             callback_registered: self.options.callback_url.is_some(),
@@ -272,7 +272,7 @@ impl Target {
     }
 }
 
-fn find_by_key(tx: &mut dyn Transaction, owner: &str, key: &str, hash: &str) -> Result<Option<Accepted>, Refusal> {
+fn find_by_key(tx: &mut dyn Transaction, owner: &str, key: &str, hash: &str) -> Result<Option<Receipt>, Refusal> {
     let rows = tx.query(
         "SELECT id, body_hash, callback_url,
              (SELECT count(*) FROM distribution_deliveries WHERE distribution_id = distribution_jobs.id)
@@ -284,7 +284,7 @@ fn find_by_key(tx: &mut dyn Transaction, owner: &str, key: &str, hash: &str) -> 
     if row.get::<Option<String>>(1)?.as_deref() != Some(hash) {
         return Err(Refusal::OtherBody(id));
     }
-    Ok(Some(Accepted {
+    Ok(Some(Receipt {
         id,
         destinations: row.get(3)?,
         callback_registered: row.get::<Option<String>>(2)?.is_some(),

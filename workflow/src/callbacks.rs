@@ -6,7 +6,7 @@ use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use text::hex;
 
-use crate::core::attempt::Tried;
+use crate::core::attempt::AttemptResult;
 use crate::sending::{Services, away};
 
 /// The name under which this service is registered for workflows, and with it its URL.
@@ -48,7 +48,7 @@ impl Callbacks {
     }
 
     /// Where the service tells the result of a call.
-    pub(crate) async fn url(&self, services: &Services, owner: &str, call: &str) -> Result<HeaderValue, Tried> {
+    pub(crate) async fn url(&self, services: &Services, owner: &str, call: &str) -> Result<HeaderValue, AttemptResult> {
         let own = services.find(owner, OWN_NAME).await.map_err(away)?;
         let own = own.ok_or_else(|| away(format!("callbacks need this service's own URL as service {OWN_NAME:?}")))?;
         let token = hex(hmac::sign(&self.key, call.as_bytes()).as_ref());

@@ -14,13 +14,14 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::callbacks::Callbacks;
-use crate::core::attempt::{Earlier, KEYS_KNOWN_MS, Tried, judge};
+use crate::core::attempt::{AttemptResult, Earlier, KEYS_KNOWN_MS, judge};
 use crate::core::event::{Event, Purpose};
-use crate::engine::{ARRIVAL, CALL, CallBody, Engine, Opened, START, TELL, WakeBody};
-use crate::happenings::Arrival;
+use crate::engine::{CallBody, Engine, LockedWorkflow, WakeBody};
+use crate::external_events::Arrival;
+use crate::job_kinds::{ARRIVAL, CALL, START, TELL};
 use crate::metrics::WorkflowMetrics;
 use crate::sending::{Sending, Services, means};
-use crate::starts::Triggered;
+use crate::starts::StartBody;
 
 /// The service that hears what became of workflows.
 pub(crate) const DISTRIBUTOR: &str = "distributor";
@@ -39,17 +40,17 @@ pub(crate) struct Caller {
 }
 
 #[derive(Debug, Deserialize)]
-struct Told {
+struct TellBody {
     owner: String,
     message: Value,
 }
 
 impl Caller {
-    async fn call(&self, job: &jobs::Job, body: &CallBody) -> Tried {
+    async fn call(&self, job: &jobs::Job, body: &CallBody) -> AttemptResult {
         let is_too_late = |since: i64| since + KEYS_KNOWN_MS <= self.clock.now();
         let (about, request) = (body.order.job, &body.order.request);
         if about.purpose != Purpose::Question && job.cut_off_since.is_some_and(is_too_late) {
-            return Tried::Expired;
+            return AttemptResult::Expired;
         }
         // Each question gets a fresh answer.
         let key = match about.purpose {
@@ -74,14 +75,14 @@ impl Caller {
             headers,
         };
         match self.services.send(sent).await {
-            Ok(reply) if request.calls_back && reply.status == StatusCode::ACCEPTED => Tried::Accepted,
+            Ok(reply) if request.calls_back && reply.status == StatusCode::ACCEPTED => AttemptResult::Accepted,
             Ok(reply) => means(&reply, about.purpose),
             Err(tried) => tried,
         }
     }
 
     /// Submits a message to the distributor, if there is one.
-    async fn tell(&self, key: &str, told: &Told) -> Tried {
+    async fn tell(&self, key: &str, told: &TellBody) -> AttemptResult {
         let sent = Sending {
             owner: &told.owner,
             service: DISTRIBUTOR,
@@ -101,17 +102,17 @@ impl Caller {
 
 impl Handler for Caller {
     /// None: there was nothing to try.
-    type Result = Option<Tried>;
+    type Result = Option<AttemptResult>;
 
-    fn attempt<'a>(&'a self, job: &'a jobs::Job) -> Pin<Box<dyn Future<Output = Option<Tried>> + Send + 'a>> {
+    fn attempt<'a>(&'a self, job: &'a jobs::Job) -> Pin<Box<dyn Future<Output = Option<AttemptResult>> + Send + 'a>> {
         Box::pin(async move {
-            let broken = |error: DbError| Tried::Refused(error.to_string());
+            let broken = |error: DbError| AttemptResult::Refused(error.to_string());
             match job.kind.as_str() {
                 CALL => Some(match json::<CallBody>(&job.body) {
                     Ok(body) => self.call(job, &body).await,
                     Err(error) => broken(error),
                 }),
-                TELL => Some(match json::<Told>(&job.body) {
+                TELL => Some(match json::<TellBody>(&job.body) {
                     Ok(told) => self.tell(&job.id, &told).await,
                     Err(error) => broken(error),
                 }),
@@ -124,7 +125,7 @@ impl Handler for Caller {
         &self,
         tx: &mut dyn Transaction,
         job: &jobs::Job,
-        result: Option<&Option<Tried>>,
+        result: Option<&Option<AttemptResult>>,
         now: i64,
     ) -> Result<Settled, SettleError> {
         self.record_with_next(tx, job, result, now).map(|(settled, _)| settled)
@@ -134,16 +135,16 @@ impl Handler for Caller {
         &self,
         tx: &mut dyn Transaction,
         job: &jobs::Job,
-        result: Option<&Option<Tried>>,
+        result: Option<&Option<AttemptResult>>,
         now: i64,
     ) -> Result<(Settled, Next), SettleError> {
-        let tried = result.and_then(Option::as_ref).unwrap_or(&Tried::Expired);
+        let tried = result.and_then(Option::as_ref).unwrap_or(&AttemptResult::Expired);
         match job.kind.as_str() {
             CALL => self.called(tx, job, tried, now),
             TELL => Ok((settle(tx, job, &told(tried), now)?, Next::default())),
             START => {
                 let settled = settle(tx, job, &Outcome::Done, now)?;
-                let start: Triggered = json(&job.body)?;
+                let start: StartBody = json(&job.body)?;
                 if let Some(state) = start.start(&self.engine, tx, now).map_err(DbError::from)? {
                     self.metrics.plan(&job.id, &state, now);
                 }
@@ -169,22 +170,27 @@ impl Handler for Caller {
 }
 
 /// What becomes of a message for the distributor.
-fn told(tried: &Tried) -> Outcome {
+fn told(tried: &AttemptResult) -> Outcome {
     match tried {
-        Tried::Done(_) | Tried::Unusable(_) | Tried::Accepted | Tried::Refused(_) | Tried::Expired => Outcome::Done,
+        AttemptResult::Done(_)
+        | AttemptResult::Unusable(_)
+        | AttemptResult::Accepted
+        | AttemptResult::Refused(_)
+        | AttemptResult::Expired => Outcome::Done,
         // There need not be a distributor.
-        Tried::Away { error, .. } if error.contains("is registered") => Outcome::Done,
-        Tried::Away { error, retry_after, .. } => Outcome::Unavailable {
+        AttemptResult::Away { error, .. } if error.contains("is registered") => Outcome::Done,
+        AttemptResult::Away { error, retry_after, .. } => Outcome::Unavailable {
             error: error.clone(),
             retry_after: *retry_after,
         },
-        Tried::Missing(error) | Tried::Conflict(error) | Tried::Failed(error) | Tried::Unclear(error) => {
-            Outcome::Failed {
-                error: error.clone(),
-                repeats_max: None,
-                pause: None,
-            }
-        }
+        AttemptResult::Missing(error)
+        | AttemptResult::Conflict(error)
+        | AttemptResult::Failed(error)
+        | AttemptResult::Unclear(error) => Outcome::Failed {
+            error: error.clone(),
+            repeats_max: None,
+            pause: None,
+        },
     }
 }
 
@@ -194,7 +200,7 @@ impl Caller {
         &self,
         tx: &mut dyn Transaction,
         job: &jobs::Job,
-        tried: &Tried,
+        tried: &AttemptResult,
         now: i64,
     ) -> Result<(Settled, Next), SettleError> {
         let body: CallBody = json(&job.body)?;
@@ -239,7 +245,7 @@ impl Caller {
     }
 
     /// None: it was deleted meanwhile.
-    fn open(&self, tx: &mut dyn Transaction, workflow: &str) -> Result<Option<Opened>, DbError> {
+    fn open(&self, tx: &mut dyn Transaction, workflow: &str) -> Result<Option<LockedWorkflow>, DbError> {
         match self.engine.open(tx, workflow) {
             Ok(workflow) => Ok(Some(workflow)),
             Err(Refusal::NotFound(_)) => Ok(None),

@@ -60,7 +60,7 @@ pub struct Config {
 
 impl Config {
     /// The services by name.
-    pub(crate) fn services(&self) -> Result<services::Configured, SettingError> {
+    pub(crate) fn services(&self) -> Result<services::ConfiguredServices, SettingError> {
         let read = |text: &String| -> Result<(String, Service), SettingError> {
             let refuse =
                 |error: String| SettingError::refused("SERVICES (--services)", text, &error, "NAME=http://host:port");

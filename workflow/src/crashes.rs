@@ -16,11 +16,12 @@ use service::metrics::Metrics;
 
 use crate::callbacks::Callbacks;
 use crate::caller::Caller;
-use crate::core::attempt::Tried;
+use crate::core::attempt::AttemptResult;
 use crate::core::document::Definition;
 use crate::core::event::Purpose;
 use crate::definitions;
-use crate::engine::{CALL, CallBody, Engine};
+use crate::engine::{CallBody, Engine};
+use crate::job_kinds::CALL;
 use crate::metrics::WorkflowMetrics;
 use crate::sending::Services;
 use crate::starts::Start;
@@ -53,19 +54,19 @@ impl Shop {
     }
 
     /// `pay` is done without an answer at first, and `ship` is refused.
-    fn call(&mut self, key: &str, body: &CallBody) -> Tried {
+    fn call(&mut self, key: &str, body: &CallBody) -> AttemptResult {
         let request = &body.order.request;
         let is_new = !self.done.contains_key(key);
         if request.path == "ship" {
-            return Tried::Refused("no drone".to_owned());
+            return AttemptResult::Refused("no drone".to_owned());
         }
         let is_undo = matches!(body.order.job.purpose, Purpose::Undo(_));
         let step = request.path.trim_start_matches("undo-").to_owned();
         self.done.insert(key.to_owned(), (step, is_undo));
         if is_new && request.path == "pay" {
-            Tried::Unclear("no answer".to_owned())
+            AttemptResult::Unclear("no answer".to_owned())
         } else {
-            Tried::Done(Value::Null)
+            AttemptResult::Done(Value::Null)
         }
     }
 }
@@ -106,7 +107,9 @@ impl Program<'_> {
             }
             for job in claimed.jobs {
                 let tried = (job.kind == CALL).then(|| match self.services.call(&job.id, &json(&job.body).unwrap()) {
-                    Tried::Unclear(error) if self.mistake == Mistake::UndoesTooEarly => Tried::Refused(error),
+                    AttemptResult::Unclear(error) if self.mistake == Mistake::UndoesTooEarly => {
+                        AttemptResult::Refused(error)
+                    }
                     tried => tried,
                 });
                 let (caller, tried) = (Arc::clone(&self.caller), Arc::new(tried));

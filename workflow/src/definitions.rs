@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::core::document::Definition;
-use crate::services::{self, Configured};
+use crate::services::{self, ConfiguredServices};
 
 /// Whether a version may be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ pub(crate) fn keep(tx: &mut dyn Transaction, document: &Value, now: i64) -> Resu
 /// What is probably a mistake: unknown fields, and services that are not registered yet.
 pub(crate) fn warnings(
     tx: &mut dyn Transaction,
-    configured: &Configured,
+    configured: &ConfiguredServices,
     owner: &str,
     definition: &Definition,
 ) -> Result<Vec<String>, DbError> {

@@ -19,23 +19,12 @@ use crate::core::attempt::KEYS_KNOWN_MS;
 use crate::core::document::{Definition, Kind};
 use crate::core::event::{Command, Event, Job, Order, Purpose};
 use crate::core::state::{State, StepStatus};
-use crate::happenings;
+use crate::external_events;
+use crate::job_kinds::{CALL, DEADLINE, WAKE};
 use crate::log::Line;
-use crate::workflows::missing;
 
 /// Documents that are kept ready for use.
 const READY_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
-
-/// Kinds of jobs.
-pub(crate) const CALL: &str = "call";
-pub(crate) const WAKE: &str = "wake";
-pub(crate) const DEADLINE: &str = "deadline";
-/// An event has arrived for a step.
-pub(crate) const ARRIVAL: &str = "arrival";
-/// An event starts a workflow.
-pub(crate) const START: &str = "start";
-/// To tell the distributor what became of a workflow.
-pub(crate) const TELL: &str = "tell";
 
 /// The body of a job that calls a service.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -78,6 +67,11 @@ pub(crate) fn id_of(workflow: &str, definition: &Definition, job: Job) -> String
     }
 }
 
+/// There is no such workflow, or it belongs to somebody else.
+pub(crate) fn missing(id: &str) -> Refusal {
+    Refusal::NotFound(format!("no workflow {id:?}"))
+}
+
 /// The lane of calls of a service. Its name cannot be that of another lane.
 pub(crate) fn lane_of(owner: &str, service: &str) -> String {
     format!("{CALL}/{owner}/{service}")
@@ -85,7 +79,7 @@ pub(crate) fn lane_of(owner: &str, service: &str) -> String {
 
 /// A workflow that nobody else changes until the commit.
 #[derive(Debug)]
-pub(crate) struct Opened {
+pub(crate) struct LockedWorkflow {
     pub(crate) id: String,
     pub(crate) owner: String,
     pub(crate) definition_id: String,
@@ -99,7 +93,7 @@ pub(crate) struct Opened {
 
 /// What events have made of a workflow.
 #[derive(Debug)]
-pub(crate) struct Changed {
+pub(crate) struct Transition {
     pub(crate) state: State,
     /// Jobs that follow.
     pub(crate) next: Next,
@@ -128,7 +122,7 @@ impl Engine {
     ///
     /// # Errors
     /// [`Refusal::NotFound`]
-    pub(crate) fn open(&self, tx: &mut dyn Transaction, id: &str) -> Result<Opened, Refusal> {
+    pub(crate) fn open(&self, tx: &mut dyn Transaction, id: &str) -> Result<LockedWorkflow, Refusal> {
         let rows = tx.query(
             &format!(
                 "SELECT owner, document_hash, state, log_length, progressed_at, definition_id FROM workflows WHERE id = $1 {}",
@@ -137,7 +131,7 @@ impl Engine {
             &[id.into()],
         )?;
         let row = rows.first().ok_or_else(|| missing(id))?;
-        Ok(Opened {
+        Ok(LockedWorkflow {
             id: id.to_owned(),
             owner: row.get(0)?,
             definition: self.definition(tx, &row.get::<String>(1)?)?,
@@ -150,7 +144,7 @@ impl Engine {
     }
 }
 
-impl Opened {
+impl LockedWorkflow {
     /// Applies events, and stores what they change.
     ///
     /// # Errors
@@ -160,13 +154,14 @@ impl Opened {
         tx: &mut dyn Transaction,
         events: impl IntoIterator<Item = Event>,
         now: i64,
-    ) -> Result<Changed, Refusal> {
+    ) -> Result<Transition, Refusal> {
         let (before, ended_steps) = (self.state.clone(), count_ended(&self.state));
         let mut events: VecDeque<Event> = events.into_iter().collect();
         while let Some(event) = events.pop_front() {
             let line = Line::about(&event);
             let commands = apply(&self.definition, &mut self.state, event, now)?;
-            self.note(tx, line, now)?;
+            line.store(tx, &self.id, &self.definition, self.log_length, now)?;
+            self.log_length += 1;
             for command in commands {
                 events.extend(self.carry_out(tx, command, now)?);
             }
@@ -191,7 +186,7 @@ impl Opened {
             ],
         )?;
         self.tell(tx, &before, now)?;
-        Ok(Changed {
+        Ok(Transition {
             state: self.state,
             next: self.next,
         })
@@ -262,10 +257,10 @@ impl Opened {
             Command::Forget(job) => {
                 let job_id = id_of(job);
                 queue::delete(tx, &job_id)?;
-                happenings::forget(tx, &job_id)?;
+                external_events::forget(tx, &job_id)?;
             }
             Command::Await { job, name, key, since } => {
-                let wait = happenings::Wait {
+                let wait = external_events::Wait {
                     job_id: &id_of(job),
                     workflow: &self.id,
                     job,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::core::event::Job;
-use crate::engine::{ARRIVAL, WAKE};
+use crate::job_kinds::{ARRIVAL, WAKE};
 use crate::starts::{self, INPUT_MAX};
 
 /// Events are kept for this long, for steps that begin to wait later.
@@ -53,7 +53,7 @@ pub(crate) struct Wait<'a> {
 
 /// Something that happened elsewhere.
 #[derive(Debug, Clone)]
-pub(crate) struct Happening {
+pub(crate) struct ExternalEvent {
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) key: String,
@@ -120,7 +120,7 @@ pub(crate) fn forget(tx: &mut dyn Transaction, job_id: &str) -> Result<(), DbErr
     Ok(())
 }
 
-impl Happening {
+impl ExternalEvent {
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         for (field, value, may_be_empty) in [
             ("id", &self.id, false),

@@ -10,7 +10,7 @@
 //! - `core`: what a workflow does next, without I/O
 //! - `engine`: applies events to stored workflows; `log`: notes them; `tell`: lets others know
 //! - `caller`: the jobs, above all calls; `sending`: requests and what answers mean; `callbacks`: answers that come later
-//! - `starts`: how workflows start; `happenings`: events from elsewhere; `services`: what may be called
+//! - `starts`: how workflows start; `external_events`: events from elsewhere; `services`: what may be called
 //! - `definitions`, `workflows` and `overview`: what the API stores and shows; `api`: what is served; `openapi`: its description
 //! - `tables`: the database; `sweep`: what is deleted when; `metrics`: figures
 
@@ -23,7 +23,8 @@ mod core;
 mod crashes;
 mod definitions;
 mod engine;
-mod happenings;
+mod external_events;
+mod job_kinds;
 mod log;
 mod metrics;
 mod openapi;

@@ -2,8 +2,8 @@
 
 use jobs::{DbError, Transaction};
 
+use crate::core::document::Definition;
 use crate::core::event::{Answer, Event, Purpose};
-use crate::engine::Opened;
 
 /// Longest details of a line, in characters.
 const DETAILS_MAX: usize = 1_000;
@@ -20,6 +20,30 @@ impl Line {
     pub(crate) fn about(event: &Event) -> Self {
         let (event, step, details) = described(event);
         Self { event, step, details }
+    }
+
+    /// Stores it as the line `number` of a workflow's log.
+    pub(crate) fn store(
+        self,
+        tx: &mut dyn Transaction,
+        workflow: &str,
+        definition: &Definition,
+        number: i64,
+        now: i64,
+    ) -> Result<(), DbError> {
+        tx.send(
+            "INSERT INTO workflow_log (workflow_id, number, at, event, step, details) VALUES ($1, $2, $3, $4, $5, $6)",
+            &[
+                workflow.into(),
+                number.into(),
+                now.into(),
+                self.event.into(),
+                self.step.map(|step| definition.steps[step].id.clone()).into(),
+                self.details
+                    .map(|details| details.chars().take(DETAILS_MAX).collect::<String>())
+                    .into(),
+            ],
+        )
     }
 }
 
@@ -51,26 +75,5 @@ fn described(event: &Event) -> (&'static str, Option<usize>, Option<String>) {
         Event::Cancelled(reason) => ("cancelled", None, Some(reason.clone())),
         Event::Retried(step) => ("retried", *step, None),
         Event::Skipped(step) => ("skipped", Some(*step), None),
-    }
-}
-
-impl Opened {
-    /// Writes a line in the log.
-    pub(crate) fn note(&mut self, tx: &mut dyn Transaction, line: Line, now: i64) -> Result<(), DbError> {
-        tx.send(
-            "INSERT INTO workflow_log (workflow_id, number, at, event, step, details) VALUES ($1, $2, $3, $4, $5, $6)",
-            &[
-                (&self.id).into(),
-                self.log_length.into(),
-                now.into(),
-                line.event.into(),
-                line.step.map(|step| self.definition.steps[step].id.clone()).into(),
-                line.details
-                    .map(|details| details.chars().take(DETAILS_MAX).collect::<String>())
-                    .into(),
-            ],
-        )?;
-        self.log_length += 1;
-        Ok(())
     }
 }

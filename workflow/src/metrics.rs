@@ -21,7 +21,7 @@ pub(crate) struct WorkflowMetrics {
     completed: Family<[(&'static str, &'static str); 1], Counter>,
     step_failures: Counter,
     duration: Histogram,
-    planned: Arc<Mutex<HashMap<String, Ended>>>,
+    planned: Arc<Mutex<HashMap<String, Completion>>>,
 }
 
 impl WorkflowMetrics {
@@ -45,14 +45,14 @@ impl WorkflowMetrics {
 
     /// Counts a workflow if it has ended at this time. Call it after the commit.
     pub(crate) fn note(&self, state: &State, now: i64) {
-        if let Some(ended) = Ended::new(state, now) {
+        if let Some(ended) = Completion::new(state, now) {
             self.add(&ended);
         }
     }
 
     /// Notes what to [`count`](Self::count) after the commit of a job's result. The transaction may be repeated until then.
     pub(crate) fn plan(&self, job: &str, state: &State, now: i64) {
-        if let Some(ended) = Ended::new(state, now) {
+        if let Some(ended) = Completion::new(state, now) {
             self.planned().insert(job.to_owned(), ended);
         }
     }
@@ -64,11 +64,11 @@ impl WorkflowMetrics {
         }
     }
 
-    fn planned(&self) -> MutexGuard<'_, HashMap<String, Ended>> {
+    fn planned(&self) -> MutexGuard<'_, HashMap<String, Completion>> {
         self.planned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, ended: &Ended) {
+    fn add(&self, ended: &Completion) {
         self.completed.get_or_create(&[("status", ended.status)]).inc();
         self.step_failures.inc_by(ended.failures);
         self.duration.observe(ended.took_sec);
@@ -77,13 +77,13 @@ impl WorkflowMetrics {
 
 /// A workflow that has ended.
 #[derive(Debug)]
-struct Ended {
+struct Completion {
     status: &'static str,
     failures: u64,
     took_sec: f64,
 }
 
-impl Ended {
+impl Completion {
     fn new(state: &State, now: i64) -> Option<Self> {
         if state.ended_at != Some(now) {
             return None;

@@ -13,10 +13,10 @@ use requests::checks::check_json;
 use serde_json::Value;
 use url::Url;
 
-use crate::core::attempt::Tried;
+use crate::core::attempt::AttemptResult;
 use crate::core::event::Purpose;
 use crate::own_services::{self, OwnServices};
-use crate::services::{self, Configured, Service};
+use crate::services::{self, ConfiguredServices, Service};
 
 /// Longest result of a step, in bytes.
 const RESULT_MAX: usize = 256 * 1024;
@@ -24,7 +24,7 @@ const RESULT_MAX: usize = 256 * 1024;
 const KNOWN_FOR: Duration = Duration::from_secs(1);
 
 /// Services by owner and name, and when they were read.
-type Known = HashMap<(String, String), (Service, Instant)>;
+type ServiceCache = HashMap<(String, String), (Service, Instant)>;
 
 /// Sends requests to services.
 #[derive(Debug, Clone)]
@@ -32,12 +32,12 @@ pub(crate) struct Services {
     db: Database,
     http: Outbound,
     own: Option<OwnServices>,
-    configured: Arc<Configured>,
-    known: Arc<Mutex<Known>>,
+    configured: Arc<ConfiguredServices>,
+    known: Arc<Mutex<ServiceCache>>,
 }
 
-pub(crate) fn away(error: impl Into<Box<dyn std::error::Error>>) -> Tried {
-    Tried::Away {
+pub(crate) fn away(error: impl Into<Box<dyn std::error::Error>>) -> AttemptResult {
+    AttemptResult::Away {
         error: error.into().to_string(),
         retry_after: None,
         may_have_acted: false,
@@ -45,7 +45,7 @@ pub(crate) fn away(error: impl Into<Box<dyn std::error::Error>>) -> Tried {
 }
 
 impl Services {
-    pub(crate) fn new(db: Database, http: Outbound, access: &Access, configured: Arc<Configured>) -> Self {
+    pub(crate) fn new(db: Database, http: Outbound, access: &Access, configured: Arc<ConfiguredServices>) -> Self {
         Self {
             db,
             http,
@@ -77,15 +77,15 @@ impl Services {
         self.known().clear();
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, ServiceCache> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) async fn send(&self, sent: Sending<'_>) -> Result<Reply, Tried> {
+    pub(crate) async fn send(&self, sent: Sending<'_>) -> Result<Reply, AttemptResult> {
         let service = self.find(sent.owner, sent.service).await.map_err(away)?;
         let service = service.ok_or_else(|| away(format!("no service {:?} is registered", sent.service)))?;
         let has_body = sent.method != Method::GET;
-        let url = url(&service, sent.path, sent.parameters.filter(|_| !has_body)).map_err(Tried::Refused)?;
+        let url = url(&service, sent.path, sent.parameters.filter(|_| !has_body)).map_err(AttemptResult::Refused)?;
         let parameters = sent.parameters.filter(|_| has_body);
         let mut headers = sent.headers;
         add_headers(&mut headers, &service, sent.key).map_err(away)?;
@@ -103,9 +103,9 @@ impl Services {
             _ => self.http.send(request).await,
         };
         reply.map_err(|error| match error {
-            SendError::Unusable(error) => Tried::Refused(error),
+            SendError::Unusable(error) => AttemptResult::Refused(error),
             SendError::NoConnection(error) => away(error),
-            SendError::NoAnswer(error) => Tried::Unclear(error),
+            SendError::NoAnswer(error) => AttemptResult::Unclear(error),
         })
     }
 }
@@ -175,19 +175,19 @@ fn token(name: &str) -> Result<String, String> {
 }
 
 /// What an answer means for a call.
-pub(crate) fn means(reply: &Reply, purpose: Purpose) -> Tried {
+pub(crate) fn means(reply: &Reply, purpose: Purpose) -> AttemptResult {
     let beginning = &reply.body[..reply.body.len().min(SHORT_REPLY_BYTES)];
     let text: String = String::from_utf8_lossy(beginning).chars().take(300).collect();
     let error = format!("{}: {text}", reply.status);
     match reply.status.as_u16() {
         200..=299 => match result(&reply.body) {
-            Ok(result) => Tried::Done(result),
-            Err(error) => Tried::Unusable(error),
+            Ok(result) => AttemptResult::Done(result),
+            Err(error) => AttemptResult::Unusable(error),
         },
         // What is not there need not be undone.
-        404 | 410 if matches!(purpose, Purpose::Undo(_)) => Tried::Done(Value::Null),
-        401 | 403 | 404 | 408 => Tried::Missing(error),
-        409 => Tried::Conflict(error),
+        404 | 410 if matches!(purpose, Purpose::Undo(_)) => AttemptResult::Done(Value::Null),
+        401 | 403 | 404 | 408 => AttemptResult::Missing(error),
+        409 => AttemptResult::Conflict(error),
         // A proxy answers 502 when the service behind it is away, and also when that goes away in the middle.
         429 | 502 | 503 => {
             let wait = reply
@@ -195,15 +195,15 @@ pub(crate) fn means(reply: &Reply, purpose: Purpose) -> Tried {
                 .get(RETRY_AFTER)
                 .and_then(|wait| wait.to_str().ok()?.trim().parse().ok());
             let outcome = serde_json::from_slice::<Value>(&reply.body).unwrap_or_default();
-            Tried::Away {
+            AttemptResult::Away {
                 error,
                 retry_after: wait.map(Duration::from_secs),
                 may_have_acted: reply.status == StatusCode::BAD_GATEWAY || outcome["outcome"] == "unknown",
             }
         }
-        504 => Tried::Unclear(error),
-        500..=599 => Tried::Failed(error),
-        _ => Tried::Refused(error),
+        504 => AttemptResult::Unclear(error),
+        500..=599 => AttemptResult::Failed(error),
+        _ => AttemptResult::Refused(error),
     }
 }
 

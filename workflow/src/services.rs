@@ -19,7 +19,7 @@ pub(crate) struct Service {
 }
 
 /// Those in the settings, by name. Registered ones come first.
-pub(crate) type Configured = BTreeMap<String, Service>;
+pub(crate) type ConfiguredServices = BTreeMap<String, Service>;
 
 /// Reads `NAME=URL`.
 pub(crate) fn parse(text: &str) -> Result<(String, Service), String> {
@@ -82,7 +82,7 @@ impl Service {
 /// A registered or configured service.
 pub(crate) fn find(
     tx: &mut dyn Transaction,
-    configured: &Configured,
+    configured: &ConfiguredServices,
     owner: &str,
     name: &str,
 ) -> Result<Option<Service>, DbError> {
@@ -104,7 +104,11 @@ pub(crate) fn remove(tx: &mut dyn Transaction, owner: &str, name: &str) -> Resul
 }
 
 /// All services, by name.
-pub(crate) fn all(tx: &mut dyn Transaction, configured: &Configured, owner: &str) -> Result<Configured, DbError> {
+pub(crate) fn all(
+    tx: &mut dyn Transaction,
+    configured: &ConfiguredServices,
+    owner: &str,
+) -> Result<ConfiguredServices, DbError> {
     let mut all = configured.clone();
     let rows = tx.query(
         "SELECT url, token_env, name FROM services WHERE owner = $1 LIMIT 1000",

@@ -14,9 +14,10 @@ use crate::core::document::Definition;
 use crate::core::event::Event;
 use crate::core::state::State;
 use crate::definitions;
-use crate::engine::{Changed, Engine, START};
-use crate::happenings::Happening;
-use crate::services::Configured;
+use crate::engine::{Engine, Transition};
+use crate::external_events::ExternalEvent;
+use crate::job_kinds::START;
+use crate::services::ConfiguredServices;
 
 /// Longest input, in bytes.
 pub(crate) const INPUT_MAX: usize = 256 * 1024;
@@ -25,7 +26,7 @@ const LANE: &str = START;
 
 /// A request to start a workflow: of a definition that has a name, or of the document in the request.
 #[derive(Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct StartRequest {
     named: Option<String>,
     version: Option<String>,
     document: Value,
@@ -38,7 +39,7 @@ pub(crate) struct Wanted {
 
 /// A workflow that has started.
 #[derive(Debug)]
-pub(crate) struct Started {
+pub(crate) struct StartReceipt {
     pub(crate) id: String,
     pub(crate) status: String,
     pub(crate) warnings: Vec<String>,
@@ -46,7 +47,7 @@ pub(crate) struct Started {
     pub(crate) state: Option<State>,
 }
 
-impl Wanted {
+impl StartRequest {
     /// Reads a request. The same key again gives the same workflow.
     ///
     /// # Errors
@@ -88,11 +89,11 @@ impl Wanted {
     pub(crate) fn start(
         &self,
         engine: &Engine,
-        configured: &Configured,
+        configured: &ConfiguredServices,
         tx: &mut dyn Transaction,
         owner: &str,
         now: i64,
-    ) -> Result<Started, Refusal> {
+    ) -> Result<StartReceipt, Refusal> {
         let (id, version, document_hash) = match (&self.own, &self.named) {
             (Some((id, version)), _) => (id.clone(), version.clone(), definitions::keep(tx, &self.document, now)?),
             (None, named) => {
@@ -112,7 +113,7 @@ impl Wanted {
             body_hash: self.body_hash.clone(),
             follows: false,
         };
-        Ok(Started {
+        Ok(StartReceipt {
             warnings,
             ..start.start(engine, tx, owner, now)?
         })
@@ -144,7 +145,7 @@ impl Start {
         tx: &mut dyn Transaction,
         owner: &str,
         now: i64,
-    ) -> Result<Started, Refusal> {
+    ) -> Result<StartReceipt, Refusal> {
         let known = tx.query(
             "SELECT id, status, body_hash FROM workflows WHERE owner = $1 AND idempotency_key = $2",
             &[owner.into(), (&self.key).into()],
@@ -154,7 +155,7 @@ impl Start {
             if row.get::<String>(2)? != self.body_hash {
                 return Err(Refusal::OtherBody(format!("workflow {id}")));
             }
-            return Ok(Started {
+            return Ok(StartReceipt {
                 id,
                 status: row.get(1)?,
                 warnings: Vec::new(),
@@ -182,8 +183,8 @@ impl Start {
                 text(&state).into(),
             ],
         )?;
-        let Changed { state, .. } = engine.open(tx, &id)?.happen(tx, [Event::Begun], now)?;
-        Ok(Started {
+        let Transition { state, .. } = engine.open(tx, &id)?.happen(tx, [Event::Begun], now)?;
+        Ok(StartReceipt {
             id,
             status: state.status.name().to_owned(),
             warnings: Vec::new(),
@@ -194,12 +195,12 @@ impl Start {
 
 /// The body of a job that starts a workflow because of an event.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Triggered {
+pub(crate) struct StartBody {
     owner: String,
     start: Start,
 }
 
-impl Triggered {
+impl StartBody {
     /// Starts the workflow, if its trigger's condition holds.
     ///
     /// # Errors
@@ -220,7 +221,7 @@ impl Triggered {
 pub(crate) fn trigger(
     tx: &mut dyn Transaction,
     owner: &str,
-    event: &Happening,
+    event: &ExternalEvent,
     follows: bool,
     now: i64,
 ) -> Result<(), Refusal> {
@@ -235,7 +236,7 @@ pub(crate) fn trigger(
             input: json!({ "id": event.id, "event": event.name, "key": event.key, "data": event.data }),
             follows,
         };
-        let triggered = Triggered {
+        let triggered = StartBody {
             owner: owner.to_owned(),
             start,
         };

@@ -8,8 +8,8 @@ use service::{Heartbeat, Shutdown};
 use tokio::sync::watch;
 
 use crate::core::state::Status;
-use crate::engine::ARRIVAL;
-use crate::happenings;
+use crate::external_events;
+use crate::job_kinds::ARRIVAL;
 use crate::metrics::WorkflowMetrics;
 use crate::workflows::count_stuck;
 
@@ -95,7 +95,7 @@ fn sweep(tx: &mut dyn Transaction, now: i64, keep_ms: i64, keep_max_bytes: i64) 
     // Jobs that bring an event to a workflow still need it.
     tx.execute(
         "DELETE FROM events WHERE created_at < $1 AND NOT EXISTS (SELECT 1 FROM jobs WHERE kind = $2)",
-        &[(now - happenings::KEPT_MS).into(), ARRIVAL.into()],
+        &[(now - external_events::KEPT_MS).into(), ARRIVAL.into()],
     )?;
     Ok(Swept {
         has_more: old.len() as i64 == BATCH || (is_full && !old.is_empty()),

@@ -7,14 +7,15 @@ use serde_json::json;
 
 use crate::core::document::Kind;
 use crate::core::state::{State, StepStatus};
-use crate::engine::{Opened, TELL};
-use crate::happenings::Happening;
+use crate::engine::LockedWorkflow;
+use crate::external_events::ExternalEvent;
+use crate::job_kinds::TELL;
 use crate::starts;
 
 /// A message is tried for a day.
 const PATIENCE_MS: i64 = 86_400_000;
 
-impl Opened {
+impl LockedWorkflow {
     /// Submits an end, and what needs a person, to the distributor. An end may also start other workflows.
     pub(crate) fn tell(&mut self, tx: &mut dyn Transaction, before: &State, now: i64) -> Result<(), Refusal> {
         let state = &self.state;
@@ -54,7 +55,7 @@ impl Opened {
             self.next.has_others = true;
             if step.is_none() && !state.follows {
                 let key = state.id.clone();
-                starts::trigger(tx, &self.owner, &Happening { id, name, key, data }, true, now)?;
+                starts::trigger(tx, &self.owner, &ExternalEvent { id, name, key, data }, true, now)?;
             }
         }
         Ok(())

@@ -12,7 +12,7 @@ use service::auth::Right;
 use crate::core::document::{Definition, Kind};
 use crate::core::event::Event;
 use crate::core::state::{State, Status, StepStatus};
-use crate::engine::{Changed, Engine};
+use crate::engine::{Engine, Transition, missing};
 
 /// A workflow in which nothing ends for this long stands still.
 const STUCK_MS: i64 = 30 * 60_000;
@@ -23,11 +23,6 @@ pub(crate) const LIMIT_DEFAULT: i64 = 100;
 const LOG_MAX: i64 = 1_000;
 /// States that are computed from others.
 pub(crate) const SPECIAL: [&str; 2] = ["stuck", "needs_decision"];
-
-/// There is no such workflow, or it belongs to somebody else.
-pub(crate) fn missing(id: &str) -> Refusal {
-    Refusal::NotFound(format!("no workflow {id:?}"))
-}
 
 /// The state of a workflow of `owner`, with the hash of its document.
 ///
@@ -82,7 +77,7 @@ pub(crate) fn change(
         return Err(missing(id));
     }
     let number = name.map_or(Ok(0), |name| step(&workflow.definition, name))?;
-    let Changed { state, .. } = workflow.happen(tx, [event(number)], now)?;
+    let Transition { state, .. } = workflow.happen(tx, [event(number)], now)?;
     Ok((json!({ "workflow_id": id, "status": state.status }), state))
 }
 

@@ -21,7 +21,7 @@ use crate::privacy::{self, Person};
 use crate::rules::{self, Rule};
 use crate::stats::{self, Period};
 use crate::status::{self, Filter};
-use crate::submission::{Accepted, Submission};
+use crate::submission::{Receipt, Submission};
 
 pub(super) async fn submit(
     State(app): State<Arc<App>>,
@@ -63,7 +63,7 @@ fn accepted_status(is_new: bool) -> StatusCode {
     if is_new { StatusCode::ACCEPTED } else { StatusCode::OK }
 }
 
-fn answer(accepted: &Accepted) -> Response {
+fn answer(accepted: &Receipt) -> Response {
     let body = json!({
         "distribution_id": accepted.id,
         "status": "accepted",

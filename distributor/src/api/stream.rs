@@ -24,7 +24,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::App;
 use crate::reporting;
-use crate::stream::{EVERYTHING, Numbered, Reader};
+use crate::stream::{EVERYTHING, NumberedEvent, Reader};
 
 /// The header with which browsers continue a stream.
 const LAST_EVENT_ID: &str = "last-event-id";
@@ -135,7 +135,7 @@ fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
 }
 
 /// Waits for the next event. None: there was none for a while.
-async fn next(reader: &mut Reader, clock: &Clock) -> Option<Option<Numbered>> {
+async fn next(reader: &mut Reader, clock: &Clock) -> Option<Option<NumberedEvent>> {
     reader.stay(clock.now()).await;
     timeout(SILENCE_MAX, reader.next()).await.ok()
 }

@@ -20,9 +20,9 @@ use super::{ATTEMPT_TIMEOUT, Message};
 const PORT: u16 = 22;
 
 /// Accepts only the server whose key is known.
-struct Known(PublicKey);
+struct PinnedHostKey(PublicKey);
 
-impl Handler for Known {
+impl Handler for PinnedHostKey {
     type Error = russh::Error;
 
     async fn check_server_key(&mut self, shown: &PublicKeyOrCertificate) -> Result<bool, Self::Error> {
@@ -110,7 +110,7 @@ async fn write(http: &Outbound, message: &Message) -> Result<String, SendError> 
     let target = Target::new(&message.configuration).map_err(SendError::Unusable)?;
     let stream = http.connect(&target.host, target.port).await?;
     let broken = |error: &dyn std::fmt::Display| SendError::NoAnswer(format!("SFTP: {error}"));
-    let known = Known(target.host_key.clone());
+    let known = PinnedHostKey(target.host_key.clone());
     let session = client::connect_stream(Arc::default(), stream, known).await;
     let mut session = session.map_err(|error| match error {
         russh::Error::UnknownKey => SendError::NoConnection("the server has another key than host_key".to_owned()),

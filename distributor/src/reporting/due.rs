@@ -11,7 +11,7 @@ use requests::Refusal;
 use serde_json::Value;
 
 use super::report::{DAY_MS, ReportType, Source};
-use super::stored::Stored;
+use super::stored::StoredSubscription;
 use super::subscription::{Subscription, SubscriptionType};
 use super::{find, report};
 use crate::vault::Vault;
@@ -34,9 +34,9 @@ const RETRY_PAUSE_MS: i64 = 30_000;
 
 /// What became of reports that were due.
 #[derive(Debug)]
-pub(crate) enum Due {
+pub(crate) enum DueReports {
     /// They are made, about the time until then. Those that say nothing are not sent.
-    Made(Box<Stored>, Vec<(ReportType, Value)>, i64),
+    Made(Box<StoredSubscription>, Vec<(ReportType, Value)>, i64),
     /// The KV or the database does not answer.
     Waits,
 }
@@ -76,7 +76,7 @@ pub(super) fn trigger(id: &str, tx: &mut dyn Transaction, now: i64) -> Result<()
     Ok(())
 }
 
-impl Stored {
+impl StoredSubscription {
     /// The time that the next reports cover.
     fn period(&self, now: i64) -> Range<i64> {
         let end = now - SETTLED_MS;
@@ -107,12 +107,12 @@ impl Stored {
     }
 
     /// Makes the reports that are due.
-    pub(crate) async fn reports(self, source: &Source, now: i64) -> Due {
+    pub(crate) async fn reports(self, source: &Source, now: i64) -> DueReports {
         let period = self.period(now);
         if self.subscription.kind() == SubscriptionType::Triggered && self.triggered_at <= self.told_until {
             // The pause is over, and nothing happened in it.
             let until = self.told_until;
-            return Due::Made(Box::new(self), Vec::new(), until);
+            return DueReports::Made(Box::new(self), Vec::new(), until);
         }
         let filter = match self.subscription.filter() {
             Ok(filter) => filter,
@@ -120,14 +120,14 @@ impl Stored {
         };
         let kinds = self.subscription.own_reports();
         match source.reports(&kinds, &self.owner, &filter, period.clone()).await {
-            Ok(reports) => Due::Made(Box::new(self), reports, period.end),
+            Ok(reports) => DueReports::Made(Box::new(self), reports, period.end),
             Err(error) => self.waits(&error),
         }
     }
 
-    fn waits(&self, error: &dyn std::fmt::Display) -> Due {
+    fn waits(&self, error: &dyn std::fmt::Display) -> DueReports {
         tracing::warn!(subscription = self.subscription.subscription_id, %error, "a report waits");
-        Due::Waits
+        DueReports::Waits
     }
 
     /// When the next reports are due, after some were made.
@@ -151,13 +151,13 @@ pub(crate) fn record(
     tx: &mut dyn Transaction,
     vault: &Vault,
     job: &Job,
-    due: Option<&Due>,
+    due: Option<&DueReports>,
     now: i64,
 ) -> Result<Settled, SettleError> {
     let (made, reports, until) = match due {
         None => return settle(tx, job, &Outcome::Done, now),
-        Some(Due::Waits) => return settle(tx, job, &Outcome::Later(now + RETRY_PAUSE_MS), now),
-        Some(Due::Made(stored, reports, until)) => (stored, reports, *until),
+        Some(DueReports::Waits) => return settle(tx, job, &Outcome::Later(now + RETRY_PAUSE_MS), now),
+        Some(DueReports::Made(stored, reports, until)) => (stored, reports, *until),
     };
     // An event may have asked for the next report meanwhile.
     tx.execute(

@@ -11,7 +11,7 @@ mod stored;
 mod subscription;
 mod tally;
 
-pub(crate) use due::{Due, KIND, record};
+pub(crate) use due::{DueReports, KIND, record};
 pub(crate) use report::{DAY_MS, READERS, ReportType, Source, month_or_day};
 pub(crate) use stored::{Listener, delivery_status, find, listeners, named, of_subscriber, tell_distributed};
 pub(crate) use subscription::Subscription;

@@ -26,7 +26,7 @@ use crate::vault::Vault;
 
 /// A stored subscription.
 #[derive(Debug, Clone)]
-pub(crate) struct Stored {
+pub(crate) struct StoredSubscription {
     pub(super) id: String,
     pub(super) owner: String,
     pub(super) subscription: Subscription,
@@ -89,7 +89,7 @@ impl Subscription {
     }
 }
 
-impl Stored {
+impl StoredSubscription {
     fn read(row: &Row, vault: &Vault) -> Result<Self, DbError> {
         let body = vault.open_text(&row.get::<String>(2)?)?;
         Ok(Self {
@@ -172,7 +172,7 @@ impl Stored {
 /// A subscription that hears of events at once.
 #[derive(Debug)]
 pub(crate) struct Listener {
-    stored: Stored,
+    stored: StoredSubscription,
     filter: Filter,
 }
 
@@ -218,7 +218,7 @@ pub(crate) fn listeners(tx: &mut dyn Transaction, vault: &Vault, owner: &str) ->
         &[owner.into()],
     )?;
     let listener = |row: &Row| {
-        let stored = Stored::read(row, vault)?;
+        let stored = StoredSubscription::read(row, vault)?;
         let filter = stored.subscription.filter().map_err(DbError::from)?;
         Ok(Listener { stored, filter })
     };
@@ -226,12 +226,12 @@ pub(crate) fn listeners(tx: &mut dyn Transaction, vault: &Vault, owner: &str) ->
 }
 
 /// The subscription with this id of its own.
-pub(crate) fn find(tx: &mut dyn Transaction, vault: &Vault, id: &str) -> Result<Option<Stored>, DbError> {
+pub(crate) fn find(tx: &mut dyn Transaction, vault: &Vault, id: &str) -> Result<Option<StoredSubscription>, DbError> {
     let rows = tx.query(
         &format!("SELECT {COLUMNS} FROM report_subscriptions WHERE id = $1"),
         &[id.into()],
     )?;
-    rows.first().map(|row| Stored::read(row, vault)).transpose()
+    rows.first().map(|row| StoredSubscription::read(row, vault)).transpose()
 }
 
 /// The subscription that `owner` knows under this name.
@@ -243,7 +243,7 @@ pub(crate) fn named(
     vault: &Vault,
     owner: &str,
     subscription_id: &str,
-) -> Result<Stored, Refusal> {
+) -> Result<StoredSubscription, Refusal> {
     let rows = tx.query(
         &format!("SELECT {COLUMNS} FROM report_subscriptions WHERE owner = $1 AND subscription_id = $2"),
         &[owner.into(), subscription_id.into()],
@@ -251,7 +251,7 @@ pub(crate) fn named(
     let row = rows
         .first()
         .ok_or_else(|| Refusal::NotFound(format!("no subscription {subscription_id:?}")))?;
-    Ok(Stored::read(row, vault)?)
+    Ok(StoredSubscription::read(row, vault)?)
 }
 
 /// The subscriptions of a subscriber.
@@ -266,7 +266,7 @@ pub(crate) fn of_subscriber(
         &[owner.into(), subscriber_id.into()],
     )?;
     rows.iter()
-        .map(|row| Ok(Stored::read(row, vault)?.subscription.masked()))
+        .map(|row| Ok(StoredSubscription::read(row, vault)?.subscription.masked()))
         .collect()
 }
 

@@ -12,7 +12,7 @@ use service::http::{ApiError, Json};
 use uuid::Uuid;
 
 use super::App;
-use crate::happenings::Happening;
+use crate::external_events::ExternalEvent;
 
 /// The id of a webhook.
 const WEBHOOK_ID: &str = "webhook-id";
@@ -48,7 +48,7 @@ pub(super) async fn receive(
         Value::Number(key) => key.to_string(),
         other => return Err(Refusal::invalid("key", format!("{other}; expected a text")).into()),
     };
-    let event = Happening {
+    let event = ExternalEvent {
         id: body.id.or(webhook_id).unwrap_or_else(|| Uuid::now_v7().to_string()),
         name,
         key,

@@ -22,14 +22,14 @@ use crate::engine::Engine;
 use crate::metrics::WorkflowMetrics;
 use crate::openapi::openapi;
 use crate::sending::Services;
-use crate::services::Configured;
+use crate::services::ConfiguredServices;
 
 /// What the handlers share.
 #[derive(Debug)]
 pub(crate) struct App {
     pub(crate) store: Store,
     pub(crate) engine: Arc<Engine>,
-    pub(crate) configured: Arc<Configured>,
+    pub(crate) configured: Arc<ConfiguredServices>,
     pub(crate) clock: Clock,
     pub(crate) metrics: WorkflowMetrics,
     pub(crate) services: Services,

@@ -15,7 +15,7 @@ use service::http::{ApiError, Json};
 
 use super::App;
 use crate::caller::DISTRIBUTOR;
-use crate::core::attempt::Tried;
+use crate::core::attempt::AttemptResult;
 use crate::sending::Sending;
 
 /// How long the distributor may take.
@@ -60,7 +60,7 @@ pub(super) async fn register(
             let json = (CONTENT_TYPE, HeaderValue::from_static("application/json"));
             Ok((reply.status, [json], reply.body).into_response())
         }
-        Err(Tried::Away { error, .. } | Tried::Unclear(error) | Tried::Refused(error)) => {
+        Err(AttemptResult::Away { error, .. } | AttemptResult::Unclear(error) | AttemptResult::Refused(error)) => {
             Err(ApiError::unavailable(format!("the distributor: {error}")).retry_after_sec(1))
         }
         Err(other) => Err(ApiError::internal(format!("the distributor: {other:?}"))),

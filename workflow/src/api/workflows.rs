@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::{Answer, App};
 use crate::core::event::Event;
-use crate::starts::{INPUT_MAX, Wanted};
+use crate::starts::{INPUT_MAX, StartRequest};
 use crate::workflows::{self, Filter};
 
 /// Longest reason, in characters.
@@ -38,7 +38,7 @@ pub(super) async fn start(
 }
 
 pub(super) async fn begin(app: &App, owner: &str, body: Value, key: String) -> Result<(StatusCode, Value), ApiError> {
-    let wanted = Wanted::new(body, key)?;
+    let wanted = StartRequest::new(body, key)?;
     let (engine, configured) = (Arc::clone(&app.engine), Arc::clone(&app.configured));
     let (owner, now) = (owner.to_owned(), app.clock.now());
     let started = app

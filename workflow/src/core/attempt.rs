@@ -21,7 +21,7 @@ const OUTCOME_PAUSE_MAX: Duration = Duration::from_mins(5);
 
 /// What an attempt gave.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Tried {
+pub(crate) enum AttemptResult {
     Done(Value),
     /// It was done, but the result cannot be used.
     Unusable(String),
@@ -85,7 +85,7 @@ pub(crate) fn judge(
     state: &State,
     order: &Order,
     earlier: Earlier,
-    tried: &Tried,
+    tried: &AttemptResult,
     now: i64,
 ) -> Verdict {
     let (purpose, step) = (order.job.purpose, &state.steps[order.job.step]);
@@ -98,9 +98,9 @@ pub(crate) fn judge(
     };
     let may_have_acted = matches!(
         tried,
-        Tried::Unclear(_)
-            | Tried::Accepted
-            | Tried::Away {
+        AttemptResult::Unclear(_)
+            | AttemptResult::Accepted
+            | AttemptResult::Away {
                 may_have_acted: true,
                 ..
             }
@@ -114,7 +114,7 @@ pub(crate) fn judge(
             .or(may_have_acted.then_some(now)),
     };
     let error = match tried {
-        Tried::Done(result) => {
+        AttemptResult::Done(result) => {
             let is_wanted = until.is_none_or(|until| {
                 let values = state.values(definition).with("result", result);
                 until.condition.check(&values) != Ok(false)
@@ -128,28 +128,28 @@ pub(crate) fn judge(
                 _ => Verdict::end(order, Answer::Done(result.clone())),
             };
         }
-        Tried::Unusable(error) => return Verdict::end(order, Answer::Unusable(error.clone())),
-        Tried::Refused(error) => return Verdict::end(order, Answer::Refused(error.clone())),
-        Tried::Missing(error) | Tried::Conflict(error) if unclear_since.is_none() => {
+        AttemptResult::Unusable(error) => return Verdict::end(order, Answer::Unusable(error.clone())),
+        AttemptResult::Refused(error) => return Verdict::end(order, Answer::Refused(error.clone())),
+        AttemptResult::Missing(error) | AttemptResult::Conflict(error) if unclear_since.is_none() => {
             return Verdict::end(order, Answer::Refused(error.clone()));
         }
-        Tried::Expired if purpose == Purpose::Question => "until did not hold in time",
-        Tried::Expired if unclear_since.is_some() => "there was no clear answer in time",
-        Tried::Expired => "the service was away for too long",
-        Tried::Accepted => "the service did not call back",
-        Tried::Missing(error)
-        | Tried::Conflict(error)
-        | Tried::Failed(error)
-        | Tried::Unclear(error)
-        | Tried::Away { error, .. } => error,
+        AttemptResult::Expired if purpose == Purpose::Question => "until did not hold in time",
+        AttemptResult::Expired if unclear_since.is_some() => "there was no clear answer in time",
+        AttemptResult::Expired => "the service was away for too long",
+        AttemptResult::Accepted => "the service did not call back",
+        AttemptResult::Missing(error)
+        | AttemptResult::Conflict(error)
+        | AttemptResult::Failed(error)
+        | AttemptResult::Unclear(error)
+        | AttemptResult::Away { error, .. } => error,
     };
     let is_used_up = match tried {
-        Tried::Expired => true,
+        AttemptResult::Expired => true,
         _ if purpose == Purpose::Question => false,
-        Tried::Away { .. } => false,
-        Tried::Conflict(_) if purpose == Purpose::Work => false,
+        AttemptResult::Away { .. } => false,
+        AttemptResult::Conflict(_) if purpose == Purpose::Work => false,
         // The service may still call back after the last one.
-        Tried::Accepted => earlier.runs > i64::from(order.attempts),
+        AttemptResult::Accepted => earlier.runs > i64::from(order.attempts),
         _ => earlier.failures + 1 >= i64::from(order.attempts),
     };
     let is_unwanted = purpose == Purpose::Work && state.status != Status::Running;
@@ -161,7 +161,7 @@ pub(crate) fn judge(
     match unclear_since {
         None if is_used_up || is_unwanted => return Verdict::end(order, Answer::Failed(error.to_owned())),
         // Without an undo, nobody needs to know what it did.
-        Some(_) if (is_used_up || is_unwanted) && (!has_undo || *tried == Tried::Expired) => {
+        Some(_) if (is_used_up || is_unwanted) && (!has_undo || *tried == AttemptResult::Expired) => {
             events.push(Event::Answered(order.job, Answer::Unclear(error.to_owned())));
             // A person may let it be repeated.
             let is_kept = has_undo || matches!(purpose, Purpose::Undo(_));
@@ -182,12 +182,12 @@ pub(crate) fn judge(
         events.push(Event::Unanswered(order.job, error.to_owned()));
     }
     let outcome = match tried {
-        Tried::Accepted => {
+        AttemptResult::Accepted => {
             // A callback may take longer than keys are remembered. Then the call is not repeated.
             expires_at = expires_at.map(|at| at.max(now + order.request.timeout_ms));
             Outcome::Later(now + order.request.timeout_ms)
         }
-        Tried::Away { retry_after, .. } => Outcome::Unavailable {
+        AttemptResult::Away { retry_after, .. } => Outcome::Unavailable {
             error: error.to_owned(),
             retry_after: *retry_after,
         },
@@ -195,7 +195,7 @@ pub(crate) fn judge(
         _ if purpose == Purpose::Question => {
             Outcome::Later(now + until.map_or(0, |until| until.every_ms).max(millis(PAUSE_MIN)))
         }
-        Tried::Conflict(_) if purpose == Purpose::Work => {
+        AttemptResult::Conflict(_) if purpose == Purpose::Work => {
             Outcome::Later(now + millis(pause(earlier.runs, false, true)))
         }
         _ => Outcome::Failed {

@@ -9,7 +9,7 @@ use proptest::{prop_assert, prop_assert_eq, proptest};
 use serde_json::{Value, json};
 
 use super::apply::apply;
-use super::attempt::{Earlier, Tried, judge};
+use super::attempt::{AttemptResult, Earlier, judge};
 use super::document::{Definition, Kind};
 use super::event::{Command, Event, Job, Order, Purpose};
 use super::state::{State, Status, StepStatus};
@@ -59,29 +59,29 @@ struct Shop {
 }
 
 impl Shop {
-    fn try_it(&mut self, job: Job, tape: &mut Tape<'_>) -> Tried {
+    fn try_it(&mut self, job: Job, tape: &mut Tape<'_>) -> AttemptResult {
         let text = |text: &str| text.to_owned();
         if self.done.contains(&job) {
-            return Tried::Done(json!({ "good": true }));
+            return AttemptResult::Done(json!({ "good": true }));
         }
         match tape.choose(12) {
-            5 => Tried::Refused(text("no money")),
-            6 => Tried::Failed(text("broken")),
-            7 => Tried::Unclear(text("the request was lost")),
+            5 => AttemptResult::Refused(text("no money")),
+            6 => AttemptResult::Failed(text("broken")),
+            7 => AttemptResult::Unclear(text("the request was lost")),
             8 => {
                 self.done.insert(job);
-                Tried::Unclear(text("the answer was lost"))
+                AttemptResult::Unclear(text("the answer was lost"))
             }
-            9 => Tried::Missing(text("a proxy has no such path")),
-            10 => Tried::Conflict(text("busy")),
-            11 => Tried::Away {
+            9 => AttemptResult::Missing(text("a proxy has no such path")),
+            10 => AttemptResult::Conflict(text("busy")),
+            11 => AttemptResult::Away {
                 error: text("closed"),
                 retry_after: None,
                 may_have_acted: tape.choose(2) == 0,
             },
             good => {
                 self.done.insert(job);
-                Tried::Done(json!({ "good": good != 4 }))
+                AttemptResult::Done(json!({ "good": good != 4 }))
             }
         }
     }
@@ -131,7 +131,7 @@ proptest! {
                     let known = jobs.get_mut(&job).unwrap();
                     known.earlier.runs += 1;
                     let tried = match tape.choose(15) {
-                        13 => Tried::Expired,
+                        13 => AttemptResult::Expired,
                         14 => {
                             // The program dies, and the service may or may not have got the request.
                             drop(shop.try_it(job, &mut tape));

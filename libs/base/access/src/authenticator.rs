@@ -29,14 +29,14 @@ pub(crate) struct Authenticator {
     /// kvfront's derived key, and who that is. It comes with every message to a kvstore.
     coordinator: (String, Option<Principal>),
     /// `None` for a server without `KV_URL`.
-    pub(crate) stored: Option<Arc<Stored>>,
+    pub(crate) stored: Option<Arc<KvParts>>,
     issuer: Option<Arc<Issuer>>,
     /// Open streams, by tenant and key.
     pub(crate) streams: Mutex<HashMap<(String, String), Arc<()>>>,
 }
 
 /// The parts that need the KV.
-pub(crate) struct Stored {
+pub(crate) struct KvParts {
     pub(crate) store: Store,
     pub(crate) mirror: Mirror,
     pub(crate) audit: AuditLog,
@@ -44,7 +44,7 @@ pub(crate) struct Stored {
 
 /// A credential that counts.
 #[derive(Debug)]
-pub(crate) struct Accepted {
+pub(crate) struct Authentication {
     pub(crate) principal: Principal,
     /// Unix seconds.
     pub(crate) expires_at: Option<u64>,
@@ -65,7 +65,7 @@ impl Authenticator {
             issuer.map(|(url, audience)| Arc::new(Issuer::new(url, audience, credentials, store.clone(), clock)));
         let stored = store.map(|store| {
             let audit = AuditLog::new(name, store.clone(), settings.audit_keep_days);
-            Arc::new(Stored {
+            Arc::new(KvParts {
                 mirror: Mirror::new(store.clone()),
                 audit,
                 store,
@@ -109,7 +109,7 @@ impl Authenticator {
         }
     }
 
-    pub(crate) fn stored(&self) -> Result<&Arc<Stored>, ApiError> {
+    pub(crate) fn stored(&self) -> Result<&Arc<KvParts>, ApiError> {
         self.stored.as_ref().ok_or_else(|| {
             unauthorized(
                 "this server has no KV_URL, so it knows only derived keys, such as that of `dronedispatch key metrics`",
@@ -121,21 +121,21 @@ impl Authenticator {
     ///
     /// # Errors
     /// 401, or 503 if this server's knowledge is too old.
-    pub(crate) async fn check(&self, credential: Option<&str>, is_login: bool) -> Result<Accepted, ApiError> {
+    pub(crate) async fn check(&self, credential: Option<&str>, is_login: bool) -> Result<Authentication, ApiError> {
         let credential = credential.ok_or_else(|| {
             unauthorized("a key is needed: send `Authorization: Bearer KEY`, or set API_KEY for our programs")
         })?;
         if let (key, Some(principal)) = &self.coordinator
             && token::is_same(credential, key)
         {
-            return Ok(Accepted {
+            return Ok(Authentication {
                 principal: principal.clone(),
                 expires_at: None,
             });
         }
         if let Some(issuer) = self.issuer.as_ref().filter(|_| !credential.starts_with(KEY_PREFIX)) {
             return match Box::pin(issuer.verify(credential)).await {
-                Ok(claims) => Ok(Accepted {
+                Ok(claims) => Ok(Authentication {
                     principal: claims.principal,
                     expires_at: Some(claims.expires_at),
                 }),
@@ -149,7 +149,7 @@ impl Authenticator {
             let identity = self.secret.identify(id, credential);
             let identity =
                 identity.ok_or_else(|| unauthorized("the key was derived from another SECRET than this server has"))?;
-            return Ok(Accepted {
+            return Ok(Authentication {
                 principal: identity.into(),
                 expires_at: None,
             });
@@ -161,8 +161,8 @@ impl Authenticator {
     }
 }
 
-impl Stored {
-    async fn check(&self, id: &str, sha256: &str) -> Result<Accepted, ApiError> {
+impl KvParts {
+    async fn check(&self, id: &str, sha256: &str) -> Result<Authentication, ApiError> {
         let look_up = || {
             let now = self.store.now();
             if !self.mirror.is_fresh(now) {
@@ -170,7 +170,7 @@ impl Stored {
             }
             let entry = self.mirror.find(id, sha256, now);
             let entry = entry.ok_or_else(|| unauthorized("the key is unknown, revoked or expired"))?;
-            Ok(Accepted {
+            Ok(Authentication {
                 principal: entry.principal.clone(),
                 expires_at: entry.record.expires_at,
             })

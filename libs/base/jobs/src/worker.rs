@@ -107,7 +107,7 @@ impl<H> std::fmt::Debug for Worker<H> {
 }
 
 /// The lane of a job that has ended, and whether the job succeeded.
-type Ended = (String, bool);
+type JobEnd = (String, bool);
 
 impl<H: Handler> Worker<H> {
     /// Creates a worker. `wake` is notified after new jobs were committed.
@@ -134,7 +134,7 @@ impl<H: Handler> Worker<H> {
     /// Runs jobs until the stop.
     pub async fn run(self, beat: Heartbeat, shutdown: Shutdown) {
         let mut crew = Crew::new(self.db.clone());
-        let mut running: JoinSet<Ended> = JoinSet::new();
+        let mut running: JoinSet<JobEnd> = JoinSet::new();
         let mut claims = 0_u64;
         while !shutdown.is_stopping() {
             let pause = match self.round(&mut crew, &mut running, claims, &shutdown).await {
@@ -172,7 +172,7 @@ impl<H: Handler> Worker<H> {
     async fn round(
         &self,
         crew: &mut Crew,
-        running: &mut JoinSet<Ended>,
+        running: &mut JoinSet<JobEnd>,
         claims: u64,
         shutdown: &Shutdown,
     ) -> Result<Duration, DbError> {
@@ -206,7 +206,7 @@ impl<H: Handler> Worker<H> {
     }
 
     /// Runs a job, then the one that follows from it, and so on.
-    async fn run_jobs(self, mut job: Job, crew: String, shutdown: Shutdown) -> Ended {
+    async fn run_jobs(self, mut job: Job, crew: String, shutdown: Shutdown) -> JobEnd {
         loop {
             let (ended, next) = self.run_job(job, &crew, &shutdown).await;
             let Some(next) = next else { return ended };
@@ -218,7 +218,7 @@ impl<H: Handler> Worker<H> {
     }
 
     /// Tries a job and records the result, however long the database is away. Returns also the next job, if there is one.
-    async fn run_job(&self, job: Job, crew: &str, shutdown: &Shutdown) -> (Ended, Option<Job>) {
+    async fn run_job(&self, job: Job, crew: &str, shutdown: &Shutdown) -> (JobEnd, Option<Job>) {
         let result = if job.expires_at > self.clock.now() {
             match AssertUnwindSafe(self.handler.attempt(&job)).catch_unwind().await {
                 Ok(result) => Some(result),
@@ -261,7 +261,7 @@ impl<H: Handler> Worker<H> {
     }
 
     /// Settles a job whose handler panicked. The panic itself was logged.
-    async fn fail(&self, job: Job) -> Ended {
+    async fn fail(&self, job: Job) -> JobEnd {
         let lane = job.lane.clone();
         let job = Arc::new(job);
         self.insist(|now| {
@@ -296,7 +296,7 @@ impl<H: Handler> Worker<H> {
         }
     }
 
-    fn end(&self, ended: Result<Ended, tokio::task::JoinError>) {
+    fn end(&self, ended: Result<JobEnd, tokio::task::JoinError>) {
         match ended {
             Ok((lane, succeeded)) => self.lanes().end(&lane, succeeded),
             Err(error) => tracing::error!(%error, "the result of a job was not recorded"),

@@ -18,7 +18,7 @@ use service::http::{ApiError, Json, Query, Routes};
 use self::keys::NAME_MAX_CHARS;
 pub(crate) use self::sessions::login_token;
 use crate::audit::{Call, Event};
-use crate::authenticator::{Authenticator, Stored};
+use crate::authenticator::{Authenticator, KvParts};
 use crate::guard::Audited;
 
 /// Entries of the audit log in one answer: usually, and at most.
@@ -44,7 +44,7 @@ pub(crate) fn routes(state: State) -> Routes {
 /// What each of these handlers needs.
 struct Context {
     authenticator: Arc<Authenticator>,
-    stored: Arc<Stored>,
+    stored: Arc<KvParts>,
     principal: Principal,
     call: Call,
 }

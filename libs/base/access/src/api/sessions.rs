@@ -13,7 +13,7 @@ use service::http::{ApiError, Json, detached};
 
 use super::Context;
 use crate::audit::Event;
-use crate::authenticator::{Stored, unauthorized};
+use crate::authenticator::{KvParts, unauthorized};
 use crate::credential::{self, COOKIE_NAME};
 use crate::record::{Record, key_of};
 use crate::token::{self, DERIVED, LINK, SESSION};
@@ -95,7 +95,7 @@ pub(super) async fn log_out(context: Context, headers: HeaderMap) -> Result<Resp
 }
 
 /// The token for a link that logs an administrator in once.
-pub(crate) async fn login_token(stored: &Stored) -> Result<String, ApiError> {
+pub(crate) async fn login_token(stored: &KvParts) -> Result<String, ApiError> {
     let identity = Identity {
         id: "link".to_owned(),
         name: "admin".to_owned(),
@@ -109,7 +109,7 @@ pub(crate) async fn login_token(stored: &Stored) -> Result<String, ApiError> {
 
 /// Stores a record that expires by itself, and returns its token.
 async fn issue(
-    stored: &Stored,
+    stored: &KvParts,
     id_prefix: &str,
     identity: Identity,
     for_sec: u64,
@@ -126,7 +126,7 @@ async fn issue(
 }
 
 /// Removes a link's record. Of several requests with the link, only one wins the swap.
-async fn use_up(stored: &Stored, key: &str) -> Result<(), ApiError> {
+async fn use_up(stored: &KvParts, key: &str) -> Result<(), ApiError> {
     match stored.store.get::<Record>(key).await? {
         Some((_, version)) if stored.store.replace(key, &version, &"used").await? => stored.store.delete(key).await,
         _ => Err(unauthorized("this link was used already")),
