@@ -1,4 +1,4 @@
-//! Results that services tell later. The URL for that cannot be guessed, so it needs no other proof.
+//! Callback URLs, at which services report results later. A URL cannot be guessed, so it needs no other authentication.
 
 use http::HeaderValue;
 use jobs::{Database, DbError};
@@ -9,7 +9,7 @@ use text::hex;
 use crate::core::attempt::AttemptResult;
 use crate::sending::{Services, away};
 
-/// The name under which this service is registered for workflows, and with it its URL.
+/// The service name under which this service's own URL is registered.
 const OWN_NAME: &str = "workflow";
 
 /// Makes URLs for callbacks and recognises them.
@@ -47,7 +47,7 @@ impl Callbacks {
         })
     }
 
-    /// Where the service tells the result of a call.
+    /// The URL at which a service reports the result of `call`.
     pub(crate) async fn url(&self, services: &Services, owner: &str, call: &str) -> Result<HeaderValue, AttemptResult> {
         let own = services.find(owner, OWN_NAME).await.map_err(away)?;
         let own = own.ok_or_else(|| away(format!("callbacks need this service's own URL as service {OWN_NAME:?}")))?;

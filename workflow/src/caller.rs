@@ -1,4 +1,4 @@
-//! Calls services, and tells workflows what came of it.
+//! The job handler: calls services and applies the results to workflows.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -23,7 +23,7 @@ use crate::metrics::WorkflowMetrics;
 use crate::sending::{Sending, Services, means};
 use crate::starts::StartBody;
 
-/// The service that hears what became of workflows.
+/// The service that receives notifications about workflows.
 pub(crate) const DISTRIBUTOR: &str = "distributor";
 /// How long the distributor may take.
 const DISTRIBUTOR_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,7 +52,7 @@ impl Caller {
         if about.purpose != Purpose::Question && job.cut_off_since.is_some_and(is_too_late) {
             return AttemptResult::Expired;
         }
-        // Each question gets a fresh answer.
+        // Each poll has its own idempotency key, so that it gets a fresh answer.
         let key = match about.purpose {
             Purpose::Question => format!("{}{}", job.id, job.run),
             _ => job.id.clone(),
@@ -101,7 +101,7 @@ impl Caller {
 }
 
 impl Handler for Caller {
-    /// None: there was nothing to try.
+    /// `None` for jobs that send no request.
     type Result = Option<AttemptResult>;
 
     fn attempt<'a>(&'a self, job: &'a jobs::Job) -> Pin<Box<dyn Future<Output = Option<AttemptResult>> + Send + 'a>> {
@@ -169,7 +169,7 @@ impl Handler for Caller {
     }
 }
 
-/// What becomes of a message for the distributor.
+/// The job outcome for an attempt to notify the distributor.
 fn told(tried: &AttemptResult) -> Outcome {
     match tried {
         AttemptResult::Done(_)
@@ -177,7 +177,7 @@ fn told(tried: &AttemptResult) -> Outcome {
         | AttemptResult::Accepted
         | AttemptResult::Refused(_)
         | AttemptResult::Expired => Outcome::Done,
-        // There need not be a distributor.
+        // The distributor is optional.
         AttemptResult::Away { error, .. } if error.contains("is registered") => Outcome::Done,
         AttemptResult::Away { error, retry_after, .. } => Outcome::Unavailable {
             error: error.clone(),
@@ -195,7 +195,7 @@ fn told(tried: &AttemptResult) -> Outcome {
 }
 
 impl Caller {
-    /// Records an attempt of a call. The workflow is opened first, as by everybody, so that no two wait for each other.
+    /// Records an attempt of a call. Like every transaction, it locks the workflow before the job, to avoid deadlocks.
     fn called(
         &self,
         tx: &mut dyn Transaction,
@@ -244,7 +244,7 @@ impl Caller {
         Ok((settled, changed.next))
     }
 
-    /// None: it was deleted meanwhile.
+    /// Locks a workflow. `None` if it has been deleted.
     fn open(&self, tx: &mut dyn Transaction, workflow: &str) -> Result<Option<LockedWorkflow>, DbError> {
         match self.engine.open(tx, workflow) {
             Ok(workflow) => Ok(Some(workflow)),

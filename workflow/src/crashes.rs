@@ -1,5 +1,4 @@
-//! A program that dies between any two transactions. Whatever it had begun, services have done the same in the end as without
-//! faults.
+//! Crash tests: the program dies between any two transactions. The final effects on services must equal those of a run without faults.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,13 +30,13 @@ use crate::tables::TABLES;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mistake {
     None,
-    /// Services are called before that is committed.
+    /// Services are called before the call is committed.
     CallsTooEarly,
     /// A call without an answer counts as one that did nothing.
     UndoesTooEarly,
 }
 
-/// What the services have done, by step, and whether that was an undo.
+/// The calls that took effect, by idempotency key: the step, and whether the call was an undo.
 #[derive(Debug, Default)]
 struct Shop {
     done: BTreeMap<String, (String, bool)>,
@@ -76,7 +75,7 @@ struct Program<'a> {
     caller: Arc<Caller>,
     services: &'a mut Shop,
     mistake: Mistake,
-    /// Unix milliseconds. It goes on after a death.
+    /// The time in Unix milliseconds. It continues across crashes.
     now: &'a mut i64,
 }
 
@@ -133,7 +132,7 @@ impl Program<'_> {
             let jobs = tx.query("SELECT id, body FROM jobs WHERE kind = 'call'", &[])?;
             let jobs: Result<Vec<(String, String)>, DbError> =
                 jobs.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect();
-            // The transaction is undone, and the jobs get out with the error.
+            // The error rolls back the transaction and carries the jobs out.
             Err(Refusal::Failed(serde_json::to_string(&jobs?).unwrap()))
         });
         if let Err(Refusal::Failed(jobs)) = planned.await {
@@ -165,8 +164,8 @@ fn start(engine: &Engine, tx: &mut dyn Transaction) -> Result<bool, Refusal> {
     Ok(start.start(engine, tx, "o", 1)?.state.is_some())
 }
 
-/// What the services have done after a program met `fault` in transaction `at` and another one went on, and whether the
-/// first one reached its end before that.
+/// Injects `fault` into transaction `at`, then lets a second program finish. Returns the services' ledger, and whether the first
+/// program ended before it reached the fault.
 async fn ledger_after(fault: Option<Fault>, at: usize, mistake: Mistake) -> (BTreeMap<(String, bool), usize>, bool) {
     let dir = tempfile::tempdir().unwrap();
     let db = Database::sqlite(&dir.path().join("a.db"), TABLES).await.unwrap();

@@ -1,4 +1,4 @@
-//! Workflow documents that have a name, in versions.
+//! Named, versioned workflow documents.
 
 use jobs::db::Row;
 use jobs::{DbError, Transaction};
@@ -16,7 +16,7 @@ use crate::services::{self, ConfiguredServices};
 #[serde(rename_all = "lowercase")]
 pub(crate) enum DefinitionStatus {
     Draft,
-    /// It is started when no version is named.
+    /// The newest active version starts when a request names no version.
     Active,
     Deprecated,
     Archived,
@@ -44,7 +44,7 @@ pub(crate) fn keep(tx: &mut dyn Transaction, document: &Value, now: i64) -> Resu
     Ok(hash)
 }
 
-/// What is probably a mistake: unknown fields, and services that are not registered yet.
+/// Probable mistakes in a document: unknown fields, and services that are not registered yet.
 pub(crate) fn warnings(
     tx: &mut dyn Transaction,
     configured: &ConfiguredServices,

@@ -23,7 +23,7 @@ use crate::external_events;
 use crate::job_kinds::{CALL, DEADLINE, WAKE};
 use crate::log::Line;
 
-/// Documents that are kept ready for use.
+/// Capacity of the cache of parsed documents.
 const READY_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
 
 /// The body of a job that calls a service.
@@ -34,14 +34,14 @@ pub(crate) struct CallBody {
     pub(crate) order: Order,
 }
 
-/// The body of a job that wakes a workflow. Without a job, its time is over.
+/// The body of a timer job. `job` is `None` for the workflow's deadline.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct WakeBody {
     pub(crate) workflow: String,
     pub(crate) job: Option<Job>,
 }
 
-/// Documents that are ready for use.
+/// Opens stored workflows, and caches their parsed documents by hash.
 #[derive(Debug)]
 pub(crate) struct Engine {
     ready: Mutex<LruCache<String, Arc<Definition>>>,
@@ -55,7 +55,7 @@ impl Default for Engine {
     }
 }
 
-/// The id of a job. For a call it is also the idempotency key that the service gets; each question adds its number.
+/// The id of a job. For a call it is also the idempotency key that the service gets; each poll appends its number.
 pub(crate) fn id_of(workflow: &str, definition: &Definition, job: Job) -> String {
     let step = format!("{workflow}.{}.{}", definition.steps[job.step].id, job.run);
     match job.purpose {
@@ -67,17 +67,17 @@ pub(crate) fn id_of(workflow: &str, definition: &Definition, job: Job) -> String
     }
 }
 
-/// There is no such workflow, or it belongs to somebody else.
+/// The error for a workflow that does not exist or belongs to another owner.
 pub(crate) fn missing(id: &str) -> Refusal {
     Refusal::NotFound(format!("no workflow {id:?}"))
 }
 
-/// The lane of calls of a service. Its name cannot be that of another lane.
+/// The lane for an owner's calls to a service. The prefix keeps it distinct from other lanes.
 pub(crate) fn lane_of(owner: &str, service: &str) -> String {
     format!("{CALL}/{owner}/{service}")
 }
 
-/// A workflow that nobody else changes until the commit.
+/// A workflow whose row is locked until the commit.
 #[derive(Debug)]
 pub(crate) struct LockedWorkflow {
     pub(crate) id: String,
@@ -87,11 +87,11 @@ pub(crate) struct LockedWorkflow {
     pub(crate) state: State,
     pub(crate) log_length: i64,
     progressed_at: i64,
-    /// The jobs that were stored since.
+    /// The jobs stored since the workflow was locked.
     pub(crate) next: Next,
 }
 
-/// What events have made of a workflow.
+/// The result of applying events to a workflow.
 #[derive(Debug)]
 pub(crate) struct Transition {
     pub(crate) state: State,
@@ -118,7 +118,7 @@ impl Engine {
         Ok(definition)
     }
 
-    /// Opens a workflow of any owner.
+    /// Loads and locks a workflow of any owner.
     ///
     /// # Errors
     /// [`Refusal::NotFound`]
@@ -192,7 +192,7 @@ impl LockedWorkflow {
         })
     }
 
-    /// Carries out a command. Returns an event if that is over at once.
+    /// Carries out a command. Returns the resulting event if the command completes at once.
     fn carry_out(&mut self, tx: &mut dyn Transaction, command: Command, now: i64) -> Result<Option<Event>, Refusal> {
         let id_of = |job: Job| id_of(&self.id, &self.definition, job);
         let wake = |tx: &mut dyn Transaction, job_id: &str, kind: &str, job: Option<Job>, at: i64| {
@@ -284,7 +284,7 @@ fn count_ended(state: &State) -> usize {
     state.steps.iter().filter(|step| step.status.has_ended()).count()
 }
 
-/// Whether it waits on purpose: for a time, an event or a person, and for no service.
+/// Whether all running steps wait by design: for a time, an event, a person or a polled condition.
 fn is_waiting(definition: &Definition, state: &State) -> bool {
     let running = || (0..state.steps.len()).filter(|step| state.steps[*step].status == StepStatus::Running);
     let waits = |step: usize| match &definition.steps[step].kind {

@@ -1,4 +1,4 @@
-//! Events from elsewhere, and the steps that wait for them. A workflow takes each event at most once.
+//! External events, and the steps that wait for them. A workflow consumes each event at most once.
 
 use jobs::queue::{self, NewJob};
 use jobs::{DbError, Priority, Transaction};
@@ -15,7 +15,7 @@ use crate::starts::{self, INPUT_MAX};
 /// Events are kept for this long, for steps that begin to wait later.
 pub(crate) const KEPT_MS: i64 = 7 * 86_400_000;
 
-/// Clocks of several machines differ. An event that arrived this long before the steps before it had begun may follow from them.
+/// Allowance for clock skew. An event stamped up to this long before a step's dependencies began may still be their result.
 const CLOCKS_DIFFER_MS: i64 = 1_000;
 
 /// The body of a job that gives an event to a workflow.
@@ -47,7 +47,7 @@ pub(crate) struct Wait<'a> {
     pub(crate) name: &'a str,
     /// None: any key
     pub(crate) key: Option<&'a str>,
-    /// Events that arrived before this time are not meant.
+    /// Events that arrived before this time are ignored.
     pub(crate) since: i64,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct ExternalEvent {
 }
 
 impl Wait<'_> {
-    /// Takes the oldest event that is there, or waits for one. Returns its data.
+    /// Consumes the oldest matching event and returns its data. If there is none, registers the wait and returns `None`.
     pub(crate) fn begin(&self, tx: &mut dyn Transaction) -> Result<Option<Value>, DbError> {
         lock(tx, self.owner, self.name)?;
         let key = self.key.unwrap_or_default();
@@ -96,7 +96,7 @@ impl Wait<'_> {
     }
 }
 
-/// Lets a workflow take an event. False if it has done so before.
+/// Marks an event as consumed by a workflow. False if it already was.
 fn take(tx: &mut dyn Transaction, workflow: &str, name: &str, event: &str) -> Result<bool, DbError> {
     let taken = tx.execute(
         "INSERT INTO events_taken (workflow_id, name, event_id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING",
@@ -105,7 +105,7 @@ fn take(tx: &mut dyn Transaction, workflow: &str, name: &str, event: &str) -> Re
     Ok(taken > 0)
 }
 
-/// Lets others who store or await an event of this name wait until the commit.
+/// Locks an event name until the commit. Other transactions that store or await such an event must wait.
 fn lock(tx: &mut dyn Transaction, owner: &str, name: &str) -> Result<(), DbError> {
     tx.execute(
         "INSERT INTO event_names (owner, name) VALUES ($1, $2) ON CONFLICT (owner, name) DO UPDATE SET name = excluded.name",
@@ -114,7 +114,7 @@ fn lock(tx: &mut dyn Transaction, owner: &str, name: &str) -> Result<(), DbError
     Ok(())
 }
 
-/// The step waits no more.
+/// Removes a step's wait for an event.
 pub(crate) fn forget(tx: &mut dyn Transaction, job_id: &str) -> Result<(), DbError> {
     tx.execute("DELETE FROM event_waits WHERE job_id = $1", &[job_id.into()])?;
     Ok(())
@@ -171,7 +171,7 @@ impl ExternalEvent {
             if take(tx, &arrival.workflow, &self.name, &self.id)? {
                 forget(tx, &job_id)?;
                 let job = NewJob {
-                    // The time limit does not count any more.
+                    // The same id replaces the step's timeout job.
                     id: &job_id,
                     kind: ARRIVAL,
                     body: &text(&arrival),

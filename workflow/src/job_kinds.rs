@@ -4,7 +4,7 @@
 pub(crate) const CALL: &str = "call";
 /// The time that a step waits for has come.
 pub(crate) const WAKE: &str = "wake";
-/// The time of a whole workflow is over.
+/// The deadline of a workflow has passed.
 pub(crate) const DEADLINE: &str = "deadline";
 /// An event has arrived for a step.
 pub(crate) const ARRIVAL: &str = "arrival";

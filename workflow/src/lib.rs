@@ -4,15 +4,15 @@
 //! Promises:
 //! - A step is called again until it has a clear answer, always under the same idempotency key, whatever crashes in between.
 //! - When a workflow fails or is cancelled, what was done is undone, the last thing first, each exactly once.
-//! - Nobody is called before that is written down.
+//! - No service is called before the call is committed to the database.
 //!
 //! Where to look:
 //! - `core`: what a workflow does next, without I/O
-//! - `engine`: applies events to stored workflows; `log`: notes them; `tell`: lets others know
+//! - `engine`: applies events to stored workflows; `log`: records them; `tell`: sends notifications
 //! - `caller`: the jobs, above all calls; `sending`: requests and what answers mean; `callbacks`: answers that come later
 //! - `starts`: how workflows start; `external_events`: events from elsewhere; `services`: what may be called
-//! - `definitions`, `workflows` and `overview`: what the API stores and shows; `api`: what is served; `openapi`: its description
-//! - `tables`: the database; `sweep`: what is deleted when; `metrics`: figures
+//! - `definitions`, `workflows` and `overview`: what the API stores and shows; `api`: the routes; `openapi`: their description
+//! - `tables`: the database; `sweep`: retention; `metrics`: counters and gauges
 
 mod api;
 mod callbacks;

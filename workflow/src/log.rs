@@ -1,4 +1,4 @@
-//! What happened to a workflow, for people.
+//! The human-readable event log of a workflow.
 
 use jobs::{DbError, Transaction};
 
@@ -8,7 +8,7 @@ use crate::core::event::{Answer, Event, Purpose};
 /// Longest details of a line, in characters.
 const DETAILS_MAX: usize = 1_000;
 
-/// An event as the log has it.
+/// One line of the log.
 #[derive(Debug)]
 pub(crate) struct Line {
     event: &'static str,

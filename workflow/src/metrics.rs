@@ -1,4 +1,4 @@
-//! Figures about workflows.
+//! Metrics about workflows.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,9 +14,9 @@ use crate::core::state::{State, StepStatus};
 /// Shared by all who apply events.
 #[derive(Debug, Clone)]
 pub(crate) struct WorkflowMetrics {
-    /// Workflows that have not ended, as of the last look.
+    /// Workflows that have not ended, as of the last sweep.
     pub(crate) active: Gauge,
-    /// Those of them that stand still: nothing has ended for half an hour, or a person has to decide.
+    /// Active workflows that are stuck: no step has ended for half an hour, or a person has to decide.
     pub(crate) stuck: Gauge,
     completed: Family<[(&'static str, &'static str); 1], Counter>,
     step_failures: Counter,

@@ -1,4 +1,4 @@
-//! Figures about many workflows: which are slow, and how each kind does.
+//! Statistics across workflows: slow runs, and performance by definition.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use jobs::{DbError, Transaction};
 use requests::checks::time;
 use serde_json::{Value, json};
 
-/// Runs of a definition that show how long it usually takes.
+/// The number of recent runs from which a definition's usual duration is computed.
 const RUNS: i64 = 100;
 /// Most workflows that are shown as slow.
 const SLOW_MAX: i64 = 1_000;
-/// Performance is about this time before now.
+/// The performance report covers this period before now.
 const WINDOW_MS: i64 = 24 * 3_600_000;
-/// Most workflows that it looks at.
+/// Most workflows that the performance report reads.
 const ENDED_MAX: i64 = 100_000;
 
 /// The value below which `share` of the sorted values lie.

@@ -1,4 +1,4 @@
-//! Calls to the other services of this installation, when they ask for keys or certificates.
+//! Calls to the other services of this installation, when they require keys or certificates.
 //!
 //! A step acts for the tenant of its workflow, with a derived key. Only the addresses that `SERVICES` gives to our own names
 //! get that key. Nobody can register a service through the API and receive it.
@@ -14,7 +14,7 @@ use service::auth::DEFAULT_TENANT;
 /// The names of our own services in `SERVICES`.
 pub(crate) const NAMES: [&str; 3] = ["gateway", "distributor", "workflow"];
 
-/// A service that does not accept a connection by then counts as away.
+/// A service that does not accept a connection within this time counts as unavailable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
@@ -24,7 +24,7 @@ pub(crate) struct OwnServices {
 }
 
 impl OwnServices {
-    /// `None` if they ask for nothing, and are called like any other.
+    /// `None` if our services require no credentials. They are then called like any other service.
     pub(crate) fn new(access: &Access) -> Option<Self> {
         let client = Client::new(access.credentials(), Options::new(CONNECT_TIMEOUT, CONNECT_TIMEOUT));
         access.guard().map(|_| Self {
@@ -34,7 +34,7 @@ impl OwnServices {
     }
 
     pub(crate) async fn send(&self, service: &str, tenant: &str, mut request: Request<'_>) -> Result<Reply, SendError> {
-        // At the gateway an operator reaches the orders of all tenants, and ids in a workflow may come from anybody.
+        // At the gateway an operator can reach every tenant's orders, and ids in a workflow are untrusted. So act as a customer.
         let name = if service == "gateway" && tenant != DEFAULT_TENANT {
             CUSTOMER
         } else {

@@ -31,11 +31,11 @@ use crate::tables::TABLES;
 
 /// Largest body: a document with its input, and room for the rest.
 const BODY_MAX_BYTES: usize = DOCUMENT_MAX + INPUT_MAX + 64 * 1024;
-/// After this long without a look for jobs the service is not ready.
+/// The service is not ready if its worker has not polled for jobs for this long.
 const JOBS_MAX_SILENCE: Duration = Duration::from_mins(2);
 /// For loops that the service can work without. `/ready` still shows their failures.
 const NEVER: Duration = Duration::MAX;
-/// Calls of one service at the same time. The operator has chosen the services, so they get many at once.
+/// Concurrent calls to one service. The limits are high because the operator has chosen the services.
 const PLACES: Places = Places { first: 16, most: 64 };
 
 /// Serves until `shutdown`.
@@ -71,7 +71,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     };
     let worker = Worker::new(db.clone(), Arc::new(caller), clock.clone(), Arc::clone(&wake)).with_places(PLACES);
     tasks.spawn("calls", JOBS_MAX_SILENCE, |beat, shutdown| worker.run(beat, shutdown));
-    // A file of more bytes does not exist.
+    // The cast saturates, and no file is that large.
     #[expect(clippy::cast_possible_truncation, reason = "it stops at the largest number")]
     let keep_max_bytes = (config.keep_max_gb * 1e9) as i64;
     let (room, has_room) = watch::channel(true);

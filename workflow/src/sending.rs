@@ -20,7 +20,7 @@ use crate::services::{self, ConfiguredServices, Service};
 
 /// Longest result of a step, in bytes.
 const RESULT_MAX: usize = 256 * 1024;
-/// A change of a service takes effect after this long in the other workflow services of the same database.
+/// How long a service is cached. Other instances that share the database see a change after at most this long.
 const KNOWN_FOR: Duration = Duration::from_secs(1);
 
 /// Services by owner and name, and when they were read.
@@ -72,7 +72,7 @@ impl Services {
         Ok(found)
     }
 
-    /// After a change: all services are read again.
+    /// Clears the cache. Call it after a service has changed.
     pub(crate) fn forget(&self) {
         self.known().clear();
     }
@@ -174,7 +174,7 @@ fn token(name: &str) -> Result<String, String> {
     std::fs::read_to_string(file).map_err(|error| format!("{name}_FILE: {error}"))
 }
 
-/// What an answer means for a call.
+/// Classifies a response as the result of an attempt.
 pub(crate) fn means(reply: &Reply, purpose: Purpose) -> AttemptResult {
     let beginning = &reply.body[..reply.body.len().min(SHORT_REPLY_BYTES)];
     let text: String = String::from_utf8_lossy(beginning).chars().take(300).collect();
@@ -184,11 +184,11 @@ pub(crate) fn means(reply: &Reply, purpose: Purpose) -> AttemptResult {
             Ok(result) => AttemptResult::Done(result),
             Err(error) => AttemptResult::Unusable(error),
         },
-        // What is not there need not be undone.
+        // A resource that does not exist needs no undo.
         404 | 410 if matches!(purpose, Purpose::Undo(_)) => AttemptResult::Done(Value::Null),
         401 | 403 | 404 | 408 => AttemptResult::Missing(error),
         409 => AttemptResult::Conflict(error),
-        // A proxy answers 502 when the service behind it is away, and also when that goes away in the middle.
+        // A proxy answers 502 when the service behind it is down, and also when it fails in the middle of a request.
         429 | 502 | 503 => {
             let wait = reply
                 .headers
@@ -207,7 +207,7 @@ pub(crate) fn means(reply: &Reply, purpose: Purpose) -> AttemptResult {
     }
 }
 
-/// The body of an answer. Without one it is null; what is no JSON is a text.
+/// Parses a response body. An empty body is null, and a body that is not JSON becomes a string.
 fn result(body: &[u8]) -> Result<Value, String> {
     if body.iter().all(u8::is_ascii_whitespace) {
         return Ok(Value::Null);

@@ -18,7 +18,7 @@ pub(crate) struct Service {
     pub(crate) token_env: Option<String>,
 }
 
-/// Those in the settings, by name. Registered ones come first.
+/// The services that the settings name, by name. A registered service of the same name takes precedence.
 pub(crate) type ConfiguredServices = BTreeMap<String, Service>;
 
 /// Reads `NAME=URL`.

@@ -24,13 +24,13 @@ pub(crate) const INPUT_MAX: usize = 256 * 1024;
 /// The lane of jobs that start workflows.
 const LANE: &str = START;
 
-/// A request to start a workflow: of a definition that has a name, or of the document in the request.
+/// A request to start a workflow, from a named definition or from the document in the request.
 #[derive(Debug)]
 pub(crate) struct StartRequest {
     named: Option<String>,
     version: Option<String>,
     document: Value,
-    /// The document, if it was checked.
+    /// The id and version of the document in the request, if there is one.
     own: Option<(String, String)>,
     input: Value,
     key: String,
@@ -43,7 +43,7 @@ pub(crate) struct StartReceipt {
     pub(crate) id: String,
     pub(crate) status: String,
     pub(crate) warnings: Vec<String>,
-    /// None: it had started before, under the same key.
+    /// `None` if the workflow was started earlier under the same key.
     pub(crate) state: Option<State>,
 }
 
@@ -128,9 +128,9 @@ pub(crate) struct Start {
     pub(crate) document_hash: String,
     pub(crate) input: Value,
     pub(crate) key: String,
-    /// Tells bodies apart that have the same key.
+    /// Detects reuse of the key with a different body.
     pub(crate) body_hash: String,
-    /// The end of another workflow starts it.
+    /// Whether the end of another workflow triggers this one.
     pub(crate) follows: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Deletes what is old, and earlier if the database file has become too large. Counts what is open.
+//! Deletes old workflows and events, and deletes ended workflows early if the database is too large. Updates the gauges.
 
 use std::time::Duration;
 
@@ -18,13 +18,13 @@ const DAY_MS: i64 = 86_400_000;
 /// Workflows deleted in one transaction, so that others do not wait long.
 const BATCH: i64 = 500;
 
-/// Sweeps until the stop.
+/// Sweeps until shutdown.
 #[derive(Debug)]
 pub(crate) struct Sweeper {
     pub(crate) db: Database,
     pub(crate) clock: Clock,
     pub(crate) keep_days: u32,
-    /// Bytes of the database file from which on ended workflows go early.
+    /// The database size, in bytes, above which ended workflows are deleted early.
     pub(crate) keep_max_bytes: i64,
     pub(crate) metrics: WorkflowMetrics,
     pub(crate) figures: Figures,
@@ -32,7 +32,7 @@ pub(crate) struct Sweeper {
     pub(crate) has_room: watch::Sender<bool>,
 }
 
-/// What one batch has found.
+/// The result of one batch.
 struct Swept {
     has_more: bool,
     used_bytes: i64,
@@ -76,7 +76,7 @@ impl Sweeper {
     }
 }
 
-/// Workflows that have not ended, and those that stand still.
+/// Counts the active workflows and the stuck ones.
 fn open(tx: &mut dyn Transaction, now: i64) -> Result<(i64, i64), DbError> {
     let rows = tx.query("SELECT count(*) FROM workflows WHERE ended_at IS NULL", &[])?;
     let active = rows.first().map_or(Ok(0), |row| row.get(0))?;
@@ -149,7 +149,7 @@ pub(crate) fn count_ended(
     rows.first().map_or(Ok(0), |row| row.get(0))
 }
 
-/// Deletes one batch of them. Returns their number.
+/// Deletes one batch of the workflows that [`ended`] selects. Returns their number.
 pub(crate) fn delete_ended(
     tx: &mut dyn Transaction,
     owner: &str,

@@ -2,7 +2,7 @@
 
 use jobs::db::Migrations;
 
-/// All steps. A released step never changes.
+/// All migration steps. A released step never changes.
 pub(crate) const TABLES: Migrations = Migrations(&[jobs::queue::TABLES, FIRST]);
 
 /// - `workflow_documents`: documents by the hash of their text. They never change, so running workflows keep theirs.
@@ -13,7 +13,7 @@ pub(crate) const TABLES: Migrations = Migrations(&[jobs::queue::TABLES, FIRST]);
 /// - `events`: what happened elsewhere. `event_waits`: the steps that wait for an event. `events_taken`: a workflow takes each
 ///   event once. A transaction that stores an event, or begins to wait for one, first writes the row in `event_names`. So one
 ///   of two such transactions always sees the other.
-/// - `secrets`: what makes callbacks unguessable.
+/// - `secrets`: the key that signs callback URLs.
 const FIRST: &str = "
     CREATE TABLE workflow_documents (hash TEXT PRIMARY KEY, document TEXT NOT NULL, used_at BIGINT NOT NULL);
     CREATE TABLE workflow_definitions (

@@ -1,4 +1,4 @@
-//! Tells others of a workflow what they may want to hear.
+//! Notifications about workflows.
 
 use jobs::queue::{self, NewJob};
 use jobs::{Priority, Transaction};
@@ -16,7 +16,7 @@ use crate::starts;
 const PATIENCE_MS: i64 = 86_400_000;
 
 impl LockedWorkflow {
-    /// Submits an end, and what needs a person, to the distributor. An end may also start other workflows.
+    /// Notifies the distributor when a workflow ends or a step needs a person. An end may also trigger other workflows.
     pub(crate) fn tell(&mut self, tx: &mut dyn Transaction, before: &State, now: i64) -> Result<(), Refusal> {
         let state = &self.state;
         let mut told = Vec::new();

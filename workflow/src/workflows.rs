@@ -14,14 +14,14 @@ use crate::core::event::Event;
 use crate::core::state::{State, Status, StepStatus};
 use crate::engine::{Engine, Transition, missing};
 
-/// A workflow in which nothing ends for this long stands still.
+/// A workflow is stuck if no step ends for this long.
 const STUCK_MS: i64 = 30 * 60_000;
-/// Most workflows of a list, and how many unless the caller says otherwise.
+/// The largest and the default page size of a list.
 pub(crate) const LIMIT_MAX: i64 = 1_000;
 pub(crate) const LIMIT_DEFAULT: i64 = 100;
 /// Most lines of a log.
 const LOG_MAX: i64 = 1_000;
-/// States that are computed from others.
+/// Status filters that are derived, and are not values of [`Status`].
 pub(crate) const SPECIAL: [&str; 2] = ["stuck", "needs_decision"];
 
 /// The state of a workflow of `owner`, with the hash of its document.
@@ -37,7 +37,7 @@ fn find(tx: &mut dyn Transaction, owner: &str, id: &str) -> Result<(State, Strin
     Ok((json(&row.get::<String>(0)?)?, row.get(1)?))
 }
 
-/// The number of a step.
+/// The index of a step.
 ///
 /// # Errors
 /// [`Refusal::NotFound`]
@@ -46,7 +46,7 @@ fn step(definition: &Definition, name: &str) -> Result<usize, Refusal> {
     found.ok_or_else(|| Refusal::NotFound(format!("no step {name:?}")))
 }
 
-/// Who may decide at a step.
+/// The right that a person needs to decide at a step.
 pub(crate) fn decider(
     engine: &Engine,
     tx: &mut dyn Transaction,
@@ -62,7 +62,7 @@ pub(crate) fn decider(
     })
 }
 
-/// Applies an event to a workflow of `owner`. If it is about a step, `event` gets the number of that. Returns the answer of the API.
+/// Applies an event to a workflow of `owner`. `event` gets the index of the step `name`, if any. Returns the API response and state.
 pub(crate) fn change(
     engine: &Engine,
     tx: &mut dyn Transaction,
@@ -123,7 +123,7 @@ fn show(engine: &Engine, tx: &mut dyn Transaction, owner: &str, state: &State, h
     }))
 }
 
-/// When a running workflow may end, if earlier ones of its kind have.
+/// Estimates when a running workflow will end, from recent completed runs of its definition.
 fn estimate(tx: &mut dyn Transaction, owner: &str, state: &State) -> Result<Option<String>, DbError> {
     if state.status != Status::Running {
         return Ok(None);
@@ -245,8 +245,7 @@ pub(crate) fn list(tx: &mut dyn Transaction, owner: &str, filter: &Filter, now: 
     Ok(json!({ "count": items.len(), "items": items, "next": next }))
 }
 
-/// Workflows that stand still: a person has to decide, or nothing has ended for a while although nothing is waited for on
-/// purpose.
+/// Counts stuck workflows: a person has to decide, or no step has ended for a while and the workflow is not waiting by design.
 pub(crate) fn count_stuck(tx: &mut dyn Transaction, now: i64) -> Result<i64, DbError> {
     let rows = tx.query(
         "SELECT (SELECT count(*) FROM workflows WHERE needs_decision = 1)

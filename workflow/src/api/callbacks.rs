@@ -1,4 +1,4 @@
-//! `/workflows/callbacks`: services tell the result of a call that they had only accepted.
+//! `/workflows/callbacks`: services report the result of a call that they accepted earlier.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(super) enum Body {
     },
 }
 
-/// The secret URL is the proof that this is the service.
+/// Receives a callback. The secret token in the URL authenticates the service.
 pub(super) async fn receive(
     State(app): State<Arc<App>>,
     Path((call, token)): Path<(String, String)>,

@@ -1,4 +1,4 @@
-//! `POST /events`: what happened elsewhere. Webhooks of the distributor are understood too.
+//! `POST /events`: receives external events, including webhooks from the distributor.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::App;
 use crate::external_events::ExternalEvent;
 
-/// The id of a webhook.
+/// The header with the id of a webhook message.
 const WEBHOOK_ID: &str = "webhook-id";
 
 /// The body. A webhook has a `type`, and its `data.id` is the key.

@@ -1,4 +1,4 @@
-//! Calls about many workflows: `/workflows/bulk`, figures, and cleaning up.
+//! Endpoints for many workflows at once: `/workflows/bulk`, statistics and cleanup.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::{overview, sweep, workflows};
 
 /// Most workflows of one call.
 pub(crate) const MANY_MAX: usize = 1_000;
-/// How many of them are handled at the same time. They share the database's syncs.
+/// Workflows of one call that are handled concurrently, so that they share disk syncs.
 const AT_ONCE: usize = 64;
 const DAY_MS: f64 = 86_400_000.0;
 
@@ -77,7 +77,7 @@ pub(super) async fn start(
     .await
 }
 
-/// How far many workflows are, without the results of their steps.
+/// The status of many workflows, without their steps.
 pub(super) async fn status(State(app): State<Arc<App>>, principal: Principal, Json(body): Json<Ids>) -> Answer {
     check("workflow_ids", body.workflow_ids.len())?;
     each(body.workflow_ids, async |_, id| {

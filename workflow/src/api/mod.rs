@@ -1,4 +1,4 @@
-//! What is served, below `/api/v1`.
+//! The HTTP routes below `/api/v1`.
 
 mod callbacks;
 mod definitions;
@@ -96,7 +96,7 @@ pub(crate) fn routes() -> Routes<Arc<App>> {
         .get("/services/{name}", Right::View, services::one)
         .put("/services/{name}", Right::Admin, services::register)
         .delete("/services/{name}", Right::Admin, services::remove);
-    // lb leads only `/workflows` and a few others here.
+    // lb forwards only `/workflows` and a few other prefixes to this service.
     let also = Routes::new()
         .get("/metrics/performance", Right::View, many::performance)
         .post("/admin/workflows/cleanup", Right::Admin, many::clean)

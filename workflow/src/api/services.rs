@@ -46,7 +46,7 @@ pub(super) async fn register(
     let now = app.clock.now();
     let stored = app.store.write(move |tx| {
         service.store(&name, tx, &principal.tenant)?;
-        // What waits for the service need not wait for the end of its pause.
+        // Calls that wait for this service can run now, so end the lane's pause.
         jobs::queue::resume(tx, &lane_of(&principal.tenant, &name), now)?;
         Ok(shown(&name, &service))
     });

@@ -1,4 +1,4 @@
-//! `/webhooks`: others hear what becomes of workflows. The distributor sends the messages.
+//! `/webhooks`: subscriptions to workflow events. The distributor sends the messages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::sending::Sending;
 /// How long the distributor may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Who wants to hear of which events. `*` stands for any text.
+/// A subscription: a URL and its event patterns. `*` matches any text.
 #[derive(Debug, Deserialize)]
 pub(super) struct Webhook {
     url: String,

@@ -31,7 +31,7 @@ pub(super) async fn start(
     app.need_room()?;
     let mut key = None;
     take_key(&headers, &mut key)?;
-    // If the database does not answer, the transaction runs again, and has to find what it did before.
+    // Always use a key: a transaction that is retried after a lost commit reply must find the workflow that it created.
     let key = key.unwrap_or_else(|| Uuid::now_v7().to_string());
     let (status, answer) = begin(&app, &principal.tenant, body, key).await?;
     Ok((status, Json(answer)))

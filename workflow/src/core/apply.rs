@@ -8,7 +8,7 @@ use super::document::{Definition, Kind, Work};
 use super::event::{Answer, Command, Event, Job, Purpose};
 use super::state::{State, Status, StepState, StepStatus};
 
-/// Longest results of a workflow together, in bytes.
+/// Largest total size of a workflow's results, in bytes.
 const RESULTS_MAX: usize = 1024 * 1024;
 
 /// Applies an event.
@@ -39,7 +39,7 @@ pub(super) struct Story<'a> {
     pub(super) state: &'a mut State,
     pub(super) now: i64,
     pub(super) commands: Vec<Command>,
-    /// What expressions can name, until a step ends.
+    /// The cached values for expressions. Cleared when a step ends.
     values: Option<Values>,
 }
 
@@ -109,7 +109,7 @@ impl Story<'_> {
         step.run == job.run && step.status == StepStatus::Running
     }
 
-    /// Starts what can start, and ends what has come to its end.
+    /// Starts the steps that are ready, advances compensation, and ends the workflow when nothing is left.
     fn go_on(&mut self) {
         while self.state.status == Status::Running {
             if let Some(failed) = (0..self.state.steps.len()).find(|step| self.has_failed(*step)) {
@@ -128,7 +128,7 @@ impl Story<'_> {
         }
     }
 
-    /// Whether a step has failed that must not.
+    /// Whether a step has failed and its failure is not tolerated.
     fn has_failed(&self, step: usize) -> bool {
         let state = &self.state.steps[step];
         (state.status == StepStatus::Failed || state.seeks_outcome) && !self.definition.steps[step].may_fail
@@ -173,7 +173,7 @@ impl Story<'_> {
         if state.status != StepStatus::Completed {
             return;
         }
-        // If the result is not the expected one, the work was done all the same, and is taken back like any other.
+        // An unexpected result still means that the call took effect, so it is undone like any other.
         match work.expect.as_ref().map_or(Ok(true), |expect| expect.check(&values)) {
             Ok(true) => {}
             Ok(false) => self.fail(job.step, "its result is not the expected one"),
@@ -248,7 +248,7 @@ impl Story<'_> {
         self.values = None;
     }
 
-    /// Starts nothing more, and takes back what was done. Calls that may have been made come to their end first.
+    /// Begins compensation: no more steps start. Calls that may have been sent must end before any undo.
     fn turn_back(&mut self, ends_as: Status, reason: &str) {
         self.state.status = Status::Compensating;
         self.state.ends_as = Some(ends_as);
@@ -320,7 +320,7 @@ impl Story<'_> {
         Ok(())
     }
 
-    /// Makes a call again that needs a decision.
+    /// Retries the call or undo of a step that needs a decision.
     fn repeat(&mut self, step: usize) {
         let state = &mut self.state.steps[step];
         state.needs = None;
@@ -354,7 +354,7 @@ impl Story<'_> {
             let error = state.error.clone().unwrap_or_default();
             self.fail(step, &error);
         } else {
-            // Its effect stays.
+            // The undo is skipped, so the step's effect remains.
             (state.has_effect, state.unclear_since) = (false, None);
         }
         Ok(())

@@ -1,7 +1,7 @@
-//! What follows from one attempt of a call: another one, or an end.
+//! Decides after each attempt of a call whether to retry it or end it.
 //!
-//! The rule behind it: a call that may have taken effect is repeated under its key until the service says so, because an undo
-//! that arrives before the effect would find nothing, and the effect would stay.
+//! A call that may have taken effect is retried under the same key until the service gives a clear answer. Otherwise an undo could
+//! arrive before the effect and find nothing, and the effect would remain.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use super::state::{State, Status};
 
 /// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
 pub(crate) const KEYS_KNOWN_MS: i64 = 24 * 3_600_000;
-/// Pauses between attempts: the first, the longest, and the longest while only an outcome is looked for.
+/// Pauses between attempts: the first, the longest, and the longest while a call is retried only to learn its outcome.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 const OUTCOME_PAUSE_MAX: Duration = Duration::from_mins(5);
 
-/// What an attempt gave.
+/// The result of one attempt.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum AttemptResult {
     Done(Value),
@@ -27,11 +27,11 @@ pub(crate) enum AttemptResult {
     Unusable(String),
     /// The service has begun, and will call back.
     Accepted,
-    /// The service refuses it for good.
+    /// The service refuses the call permanently.
     Refused(String),
-    /// The same, unless something in front of the service said so, such as a proxy during a deployment.
+    /// A refusal that may come from an intermediary and not from the service, such as a proxy during a deployment.
     Missing(String),
-    /// It contradicts something. That may be an earlier attempt that is still under way.
+    /// The service reports a conflict, possibly with an earlier attempt that is still running.
     Conflict(String),
     /// The attempt did nothing.
     Failed(String),
@@ -43,7 +43,7 @@ pub(crate) enum AttemptResult {
         retry_after: Option<Duration>,
         may_have_acted: bool,
     },
-    /// Nothing was tried, because it is too late.
+    /// No attempt was made, because the job or its idempotency key has expired.
     Expired,
 }
 
@@ -54,18 +54,18 @@ pub(crate) struct Earlier {
     pub(crate) failures: i64,
     /// All attempts
     pub(crate) runs: i64,
-    /// When an attempt began that was cut off with the program.
+    /// The start of an attempt that a crash or shutdown interrupted.
     pub(crate) cut_off_since: Option<i64>,
 }
 
-/// What follows.
+/// The decision after an attempt.
 #[derive(Debug)]
 pub(crate) struct Verdict {
-    /// What the workflow has to hear.
+    /// The events to apply to the workflow.
     pub(crate) events: Vec<Event>,
-    /// What becomes of the job.
+    /// How to settle the job.
     pub(crate) outcome: Outcome,
-    /// A new time after which it is not tried any more.
+    /// The job's new expiry time, if it changes.
     pub(crate) expires_at: Option<i64>,
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn judge(
                 ..
             }
     );
-    // Questions change nothing.
+    // Polls have no side effects.
     let unclear_since = match purpose {
         Purpose::Question => None,
         _ => step
@@ -148,7 +148,7 @@ pub(crate) fn judge(
         _ if purpose == Purpose::Question => false,
         AttemptResult::Away { .. } => false,
         AttemptResult::Conflict(_) if purpose == Purpose::Work => false,
-        // The service may still call back after the last one.
+        // The service may still call back after the last attempt.
         AttemptResult::Accepted => earlier.runs > i64::from(order.attempts),
         _ => earlier.failures + 1 >= i64::from(order.attempts),
     };
@@ -160,10 +160,10 @@ pub(crate) fn judge(
     }
     match unclear_since {
         None if is_used_up || is_unwanted => return Verdict::end(order, Answer::Failed(error.to_owned())),
-        // Without an undo, nobody needs to know what it did.
+        // Without an undo, the call's outcome does not matter. After expiry, it cannot be learned.
         Some(_) if (is_used_up || is_unwanted) && (!has_undo || *tried == AttemptResult::Expired) => {
             events.push(Event::Answered(order.job, Answer::Unclear(error.to_owned())));
-            // A person may let it be repeated.
+            // Keep the job, because a person may retry it.
             let is_kept = has_undo || matches!(purpose, Purpose::Undo(_));
             let error = error.to_owned();
             return Verdict {

@@ -1,4 +1,4 @@
-//! Workflow documents, ready for use.
+//! Workflow documents in their parsed and checked form.
 
 use expr::{Condition, Template};
 use service::auth::Right;
@@ -13,11 +13,11 @@ pub(crate) const DOCUMENT_MAX: usize = 256 * 1024;
 pub(crate) struct Definition {
     pub(crate) id: String,
     pub(crate) version: String,
-    /// After this long it fails.
+    /// The workflow fails after running for this long.
     pub(crate) timeout_ms: i64,
     pub(crate) steps: Vec<Step>,
     pub(crate) trigger: Option<Trigger>,
-    /// What is probably a mistake.
+    /// Probable mistakes in the document.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -32,13 +32,13 @@ pub(crate) struct Trigger {
 #[derive(Debug)]
 pub(crate) struct Step {
     pub(crate) id: String,
-    /// Numbers of the steps before it.
+    /// The indexes of the steps that it depends on.
     pub(crate) depends_on: Vec<usize>,
-    /// It starts after the first of them, and not after all.
+    /// Whether the step starts after its first dependency completes, and does not wait for all.
     pub(crate) joins_any: bool,
     pub(crate) condition: Option<Condition>,
     pub(crate) kind: Kind,
-    /// If it fails, the workflow goes on.
+    /// Whether the workflow continues if this step fails.
     pub(crate) may_fail: bool,
 }
 
@@ -86,16 +86,16 @@ pub(crate) struct Call {
     pub(crate) method: String,
     pub(crate) path: Template,
     pub(crate) parameters: Option<Template>,
-    /// Of one attempt
+    /// The timeout of one attempt.
     pub(crate) timeout_ms: i64,
     pub(crate) attempts: u32,
-    /// The pause is always the same.
+    /// Whether retries use a fixed pause instead of exponential backoff.
     pub(crate) has_fixed_pause: bool,
-    /// After the answer 202, the service tells the result later.
+    /// Whether the service may answer 202 and report the result later by callback.
     pub(crate) calls_back: bool,
 }
 
-/// The call is a question, which is repeated until the condition holds.
+/// Polling: the call, a "question", is repeated until the condition holds.
 #[derive(Debug)]
 pub(crate) struct Until {
     pub(crate) condition: Condition,
@@ -112,7 +112,7 @@ pub(crate) struct Compensation {
 }
 
 impl Definition {
-    /// The number of a step.
+    /// The index of the step with this id.
     pub(crate) fn step(&self, id: &str) -> Option<usize> {
         self.steps.iter().position(|step| step.id == id)
     }

@@ -1,4 +1,4 @@
-//! What happens to workflows, and what has to be done next.
+//! The inputs (events) and outputs (commands) of the workflow state machine.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -11,7 +11,7 @@ pub(crate) enum Event {
     Begun,
     /// A call has ended.
     Answered(Job, Answer),
-    /// The service has told the result of a call that it had only accepted.
+    /// The service has reported the result of a call that it accepted earlier.
     CalledBack(Job, Answer),
     /// An attempt may have taken effect although there was no clear answer.
     Doubted {
@@ -22,9 +22,9 @@ pub(crate) enum Event {
     Unanswered(Job, String),
     /// A call was withdrawn before it was made.
     Withdrawn(Job),
-    /// The time of a step is over: of a wait, or the time limit of an event or a person.
+    /// A step's timer has fired: a wait is over, or the wait for an event or a person has timed out.
     Woken(Job),
-    /// The event that a step waits for is there.
+    /// The external event that a step waits for has arrived.
     Arrived(Job, Value),
     /// A person has decided.
     Decided {
@@ -36,13 +36,13 @@ pub(crate) enum Event {
     /// The workflow has taken too long.
     TimeIsUp,
     Cancelled(String),
-    /// A person lets it run again, or one step.
+    /// A person retries the workflow, or one step.
     Retried(Option<usize>),
-    /// A person does without a step that needs a decision.
+    /// A person skips a step that needs a decision.
     Skipped(usize),
 }
 
-/// What a job is for.
+/// Identifies a job within a workflow: its step, run and purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Job {
     pub(crate) step: usize,
@@ -53,11 +53,11 @@ pub(crate) struct Job {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Purpose {
     Work,
-    /// The call is repeated until its answer is the wanted one.
+    /// A poll: the call is repeated until its answer meets the condition.
     Question,
-    /// With the number of undos that the service has refused before.
+    /// A compensating call, with the number of earlier undos that were refused or failed.
     Undo(u32),
-    /// A time
+    /// A timer.
     Wake,
 }
 
@@ -65,7 +65,7 @@ pub(crate) enum Purpose {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Answer {
     Done(Value),
-    /// The service refuses it for good, and has done nothing.
+    /// The service refused the call permanently and did nothing.
     Refused(String),
     /// No attempt has done anything.
     Failed(String),
@@ -79,24 +79,24 @@ pub(crate) enum Answer {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Command {
     Call(Order),
-    /// To make a call again that had ended as unclear.
+    /// Retry a call whose outcome was unclear.
     Repeat(Job),
-    /// To make a call no more, if it certainly was not made yet. Then [`Event::Withdrawn`] follows.
+    /// Cancel a call if it has certainly not been sent. Then [`Event::Withdrawn`] follows.
     Withdraw(Job),
-    /// To come back at this time.
+    /// Wake the workflow at this time.
     Wake(Job, i64),
-    /// To wait for an event that arrived after this time.
+    /// Wait for an external event that arrives, or has arrived, after `since`.
     Await {
         job: Job,
         name: String,
         key: Option<String>,
         since: i64,
     },
-    /// To do nothing more about this.
+    /// Delete the job and its wait for an event, if any.
     Forget(Job),
-    /// The workflow may run until then.
+    /// Set the workflow's deadline.
     Deadline(i64),
-    /// It has ended in time.
+    /// Remove the deadline, because the workflow has ended.
     NoDeadline,
 }
 

@@ -2,12 +2,12 @@
 //!
 //! [`apply`](apply::apply) takes the state of a workflow and an event, changes the state, and returns commands: calls to make,
 //! times to wait for. The engine carries out the commands. After each attempt of a call, [`judge`](attempt::judge) says whether
-//! there is another one, and which events the workflow has to hear.
+//! there is another one, and which events to apply to the workflow.
 //!
 //! - `document`: workflows as users write them; `reading`: reads and checks them
-//! - `state`: how far a workflow has come
-//! - `event`: what happens, and what has to be done next
-//! - `apply`: the function; `start`: how steps begin; `undo`: how it takes back what was done
+//! - `state`: the state of a workflow and its steps
+//! - `event`: events and commands
+//! - `apply`: the transition function; `start`: how steps begin; `undo`: compensation
 //! - `attempt`: when a call is repeated
 
 pub(crate) mod apply;

@@ -14,7 +14,7 @@ use super::document::{Definition, Kind};
 use super::event::{Command, Event, Job, Order, Purpose};
 use super::state::{State, Status, StepStatus};
 
-/// Choices, made one after the other. When they are used up, everything succeeds.
+/// A sequence of random choices. Once it is used up, everything succeeds.
 struct Tape<'a>(std::slice::Iter<'a, u8>);
 
 impl Tape<'_> {
@@ -190,7 +190,7 @@ proptest! {
                     let any_ended = before.is_empty() || before.iter().any(|before| state.steps[*before].status.has_ended());
                     prop_assert!(any_ended, "{} started early", step);
                 } else {
-                    // The last thing that was done and not taken back comes first.
+                    // Effects are undone in reverse order.
                     let mut others = state.steps.iter();
                     prop_assert!(
                         !others.any(|other| other.has_effect && other.order > state.steps[step].order),
@@ -214,7 +214,7 @@ proptest! {
                 continue;
             }
             if state.status == Status::Completed {
-                // A step that may fail can have done something that was not expected. That stays.
+                // A step that may fail can take effect with an unexpected result. That effect remains.
                 prop_assert_eq!(charged - refunded, usize::from(known.has_effect), "step {}: {:?}", step, known);
             } else {
                 prop_assert_eq!(charged, refunded, "step {}: {:?}", step, known);

@@ -21,7 +21,7 @@ const DAY_MS: i64 = 86_400 * SECOND_MS;
 const TIME_MAX_MS: i64 = 366 * DAY_MS;
 /// Most attempts of a call.
 const ATTEMPTS_MAX: u32 = 100;
-/// Shortest pause between two questions.
+/// Shortest pause between two polls.
 const QUESTION_MIN_MS: i64 = 100;
 
 #[derive(Debug, Deserialize)]
@@ -98,9 +98,9 @@ struct CompensationText {
     unknown: BTreeMap<String, Value>,
 }
 
-/// Where something stands in the document, and what expressions can name there.
+/// A location in the document, and the names that expressions may use there.
 struct Place<'a> {
-    /// Before the names of its fields
+    /// The prefix of field names in error messages.
     at: &'a str,
     names: &'a [&'a str],
 }
@@ -121,7 +121,7 @@ impl Place<'_> {
         Template::new(json, self.names).or_else(|error| self.refuse(field, error))
     }
 
-    /// Reads a text with values in it. A number counts as its digits.
+    /// Reads a string template. A number is treated as its digits.
     fn text(&self, field: &str, json: &Value) -> Result<Template, Refusal> {
         match json {
             Value::String(text) if !text.is_empty() => self.template(field, json),
@@ -221,7 +221,7 @@ impl Definition {
         let mut steps = Vec::with_capacity(count);
         for (number, step) in text.steps.iter().enumerate() {
             let field = format!("{field}steps[{number}].");
-            // `result` is that of the step itself, which there is only after its call.
+            // `result` is the step's own result, which exists only after its call.
             let place = Place {
                 at: &field,
                 names: &names[1..],
@@ -415,7 +415,7 @@ impl StepText {
     }
 }
 
-/// A step that waits for itself.
+/// A step that is in a dependency cycle or depends on one, if there is any.
 fn in_a_circle(steps: &[Step]) -> Option<usize> {
     let mut ended = vec![false; steps.len()];
     loop {

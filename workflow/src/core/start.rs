@@ -1,4 +1,4 @@
-//! Starts steps: which ones, and with what.
+//! Chooses the steps that can start, and builds their requests.
 
 use std::cell::Cell;
 
@@ -11,17 +11,17 @@ use super::document::{Call, Kind, Time, Work};
 use super::event::{Command, Job, Order, Purpose};
 use super::state::{Request, StepState, StepStatus};
 
-/// What a value in a path needs no encoding for.
+/// The characters to percent-encode in a path value: all but the unreserved ones.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-/// Stands for an inserted value that is empty, until its place is known.
+/// Marks an empty inserted value, until it is known whether it is in the path or the query.
 const NOTHING: char = '\0';
 /// Longest parameters of a call, in bytes.
 const PARAMETERS_MAX: usize = 2 * 1024 * 1024;
-/// A call is tried at most this long, however long its service is away.
+/// A call is retried for at most this long, even if its service stays unavailable.
 const CALL_MAX_MS: i64 = 31 * 86_400_000;
 
 impl Story<'_> {
-    /// Starts or skips a step that waits for nothing any more. False if there is none.
+    /// Starts or skips one step whose dependencies are resolved. False if there is none.
     pub(super) fn start_next(&mut self) -> bool {
         for number in 0..self.state.steps.len() {
             if self.state.steps[number].status != StepStatus::Pending {
@@ -33,7 +33,7 @@ impl Story<'_> {
                     .iter()
                     .map(|before| (*before, &self.state.steps[*before]))
             };
-            // One that may fail counts as completed, with an empty result.
+            // A tolerated failure counts as completed.
             let counts = |(number, state): (usize, &StepState)| {
                 let tolerated = state.status == StepStatus::Failed && self.definition.steps[number].may_fail;
                 state.status == StepStatus::Completed || tolerated
@@ -119,7 +119,7 @@ impl Story<'_> {
     }
 }
 
-/// A text that may name something: one line, and not empty.
+/// Fills in a template that must yield one non-empty line, such as a name or key.
 fn line(field: &str, template: &Template, values: &Values) -> Result<String, String> {
     let text = template.fill_text(values, str::to_owned);
     let text = text.map_err(|error| format!("its {field}: {error}"))?;
@@ -132,7 +132,7 @@ fn line(field: &str, template: &Template, values: &Values) -> Result<String, Str
     ))
 }
 
-/// The request of a call. Values in its path are encoded, so that they stay one part of it.
+/// Builds the request of a call. Inserted values are percent-encoded, so that each stays within its path segment.
 pub(super) fn request(call: &Call, values: &Values) -> Result<Request, String> {
     let has_nothing = Cell::new(false);
     let encoded = |value: &str| {
@@ -147,7 +147,7 @@ pub(super) fn request(call: &Call, values: &Values) -> Result<Request, String> {
         .fill_text(values, encoded)
         .map_err(|error| format!("its action: {error}"))?;
     if has_nothing.get() {
-        // `DELETE orders/${result.id}` without an id would be about all orders.
+        // `DELETE orders/${result.id}` with an empty id would address all orders.
         if path.split('?').next().is_some_and(|path| path.contains(NOTHING)) {
             return Err(format!(
                 "its action has an empty value: {:?}",

@@ -1,4 +1,4 @@
-//! How far a workflow has come.
+//! The state of a workflow and its steps.
 
 use expr::Values;
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ pub(crate) enum Status {
     /// It has not begun.
     Pending,
     Running,
-    /// It takes back what was done.
+    /// The workflow is undoing its steps.
     Compensating,
     Completed,
     Failed,
@@ -48,7 +48,7 @@ impl Status {
     }
 }
 
-/// What became of a step.
+/// The status of a step.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum StepStatus {
@@ -57,23 +57,23 @@ pub(crate) enum StepStatus {
     Running,
     Completed,
     Failed,
-    /// Its condition did not hold, or nothing before it has completed.
+    /// Its condition did not hold, or none of its dependencies completed.
     Skipped,
-    /// The workflow ended before it.
+    /// The workflow failed or was cancelled before the step ended.
     Cancelled,
-    /// It was done, and taken back.
+    /// The step took effect and was undone.
     Compensated,
 }
 
-/// A workflow.
+/// The state of one workflow.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct State {
     pub(crate) id: String,
     pub(crate) status: Status,
-    /// The end of another workflow has started it. Its own end starts none, or that could go on for ever.
+    /// Whether the end of another workflow triggered this one. If so, its own end triggers none, which prevents endless chains.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(crate) follows: bool,
-    /// What it is after everything was taken back.
+    /// The final status once compensation has finished.
     pub(crate) ends_as: Option<Status>,
     /// Why it failed or was cancelled.
     pub(crate) reason: Option<String>,
@@ -83,7 +83,7 @@ pub(crate) struct State {
     pub(crate) steps: Vec<StepState>,
 }
 
-/// A step.
+/// The state of one step.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct StepState {
@@ -96,10 +96,10 @@ pub(crate) struct StepState {
     pub(crate) result: Value,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
-    /// As how many-th it was done. What was done last is taken back first.
+    /// The step's position in completion order, from 1. Steps are undone in reverse order.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) order: u32,
-    /// The call took effect, and that was not taken back.
+    /// The call took effect and has not been undone.
     #[serde(skip_serializing_if = "is_false")]
     pub(crate) has_effect: bool,
     /// Since when a call may have taken effect although there was no clear answer.
@@ -108,10 +108,10 @@ pub(crate) struct StepState {
     /// The step has failed, and its call is repeated only to learn whether it took effect.
     #[serde(skip_serializing_if = "is_false")]
     pub(crate) seeks_outcome: bool,
-    /// The effect is being taken back.
+    /// The step's undo is in progress.
     #[serde(skip_serializing_if = "is_false")]
     pub(crate) is_undoing: bool,
-    /// Undos that the service has refused.
+    /// The number of undos that were refused or failed.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) undos: u32,
     /// Why a person has to decide.
@@ -135,9 +135,9 @@ pub(crate) struct Request {
     pub(crate) path: String,
     /// The body; for `GET` the query.
     pub(crate) parameters: Option<Value>,
-    /// Of one attempt
+    /// The timeout of one attempt.
     pub(crate) timeout_ms: i64,
-    /// After the answer 202, the service tells the result later.
+    /// Whether the service may answer 202 and report the result later by callback.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(crate) calls_back: bool,
 }
@@ -183,7 +183,7 @@ impl State {
         }
     }
 
-    /// What expressions can name.
+    /// The values that expressions can read.
     pub(crate) fn values(&self, definition: &Definition) -> Values {
         let step = |(number, step): (usize, &StepState)| {
             let result = Values::new(&step.result);

@@ -1,4 +1,4 @@
-//! Takes back what was done, the last thing first.
+//! Compensation: undoes the effects of steps in reverse order.
 
 use super::apply::Story;
 use super::document::{Compensation, Kind};
@@ -6,13 +6,13 @@ use super::event::{Answer, Command, Job, Order, Purpose};
 use super::start::request;
 use super::state::{Status, StepState, StepStatus};
 
-/// Attempts before a person has to decide.
+/// Attempts of an undo before a person has to decide.
 const ATTEMPTS: u32 = 10;
-/// The same however long the service is away.
+/// How long an undo waits for an unavailable service before a person has to decide.
 const PATIENCE_MS: i64 = 31 * 86_400_000;
 
 impl Story<'_> {
-    /// Begins the next undo, once all calls have ended. Without one, the workflow has ended.
+    /// Begins the next undo once all calls have ended. Ends the workflow if nothing is left to undo.
     pub(super) fn undo_next(&mut self) {
         loop {
             let is_busy =
@@ -28,7 +28,7 @@ impl Story<'_> {
         }
     }
 
-    /// Begins to take back the effect of a step.
+    /// Begins to undo a step.
     pub(super) fn undo(&mut self, number: usize) {
         match self.order(number) {
             Ok(Some(order)) => {
@@ -69,7 +69,7 @@ impl Story<'_> {
         }))
     }
 
-    /// An undo has ended.
+    /// Applies the result of an undo.
     pub(super) fn undone(&mut self, job: Job, answer: Answer) {
         let state = &mut self.state.steps[job.step];
         if state.run != job.run || !state.is_undoing {
@@ -82,7 +82,7 @@ impl Story<'_> {
                 return;
             }
             Answer::Refused(error) | Answer::Failed(error) => {
-                // The service may remember its refusal by the key.
+                // The service may have cached its refusal under the idempotency key, so the next undo needs a new key.
                 (state.undos, state.unclear_since) = (state.undos + 1, None);
                 error
             }

@@ -1,4 +1,4 @@
-//! The document, made from the code.
+//! Builds the OpenAPI document from the code's constants.
 
 use requests::checks::{ITEMS_MAX, KEY_MAX, NAME_MAX};
 use serde_json::{Value, json};

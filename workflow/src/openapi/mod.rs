@@ -1,4 +1,4 @@
-//! What this API is, for programs: `/openapi.json` (OpenAPI 3.1).
+//! The machine-readable description of this API: `/openapi.json` (OpenAPI 3.1).
 //!
 //! The document is `docs/workflow-openapi.json`. A test makes it from the constants that the code uses and compares the two.
 //! `UPDATE_GOLDEN=1 cargo test -p workflow openapi` writes the file again.

@@ -23,7 +23,7 @@ const FUEL: u64 = 100_000;
 
 static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut language = Environment::new();
-    // A path through missing values is a missing value, and no error.
+    // A path through a missing value yields a missing value, not an error.
     language.set_undefined_behavior(UndefinedBehavior::Chainable);
     language.set_fuel(Some(FUEL));
     language
@@ -38,7 +38,7 @@ pub struct Condition(Expression<'static, 'static>);
 pub struct Values(Value);
 
 impl Values {
-    /// An object of values that were converted before. That copies nothing.
+    /// Builds an object from values that are already converted, without copying them.
     #[must_use]
     pub fn object<T: Into<String>>(fields: impl IntoIterator<Item = (T, Self)>) -> Self {
         let fields = fields
@@ -47,7 +47,7 @@ impl Values {
         Self(Value::from_pairs(fields))
     }
 
-    /// The same values with one more, or with another one of that name.
+    /// Returns these values with `name` added or replaced.
     #[must_use]
     pub fn with(&self, name: &str, value: &impl Serialize) -> Self {
         let names = self.0.try_iter().into_iter().flatten();
@@ -63,14 +63,14 @@ impl Values {
     }
 }
 
-/// A text that is no expression. It says what is wrong.
+/// An invalid expression. The message says what is wrong.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct NoExpression(String);
 
 impl Condition {
-    /// Reads a condition about these values. Other names are refused: they would always be null. `steps.a` says that `steps` has
-    /// only the fields that are listed like this.
+    /// Compiles a condition that may use `names`. Other names are refused, because they would always be null. A dotted name such as
+    /// `steps.a` limits `steps` to the fields that are listed this way.
     ///
     /// # Errors
     /// [`NoExpression`]
@@ -89,14 +89,14 @@ impl Condition {
             .map_err(|error| NoValue(plain(&error)))
     }
 
-    /// The same. It does not hold if it cannot be evaluated.
+    /// Like [`check`](Self::check), but false if the condition cannot be evaluated.
     #[must_use]
     pub fn holds(&self, values: &Values) -> bool {
         self.check(values).unwrap_or(false)
     }
 }
 
-/// Reads an expression about these values.
+/// Compiles an expression that may use `names`.
 fn compile(text: &str, names: &[&str]) -> Result<Expression<'static, 'static>, NoExpression> {
     let refuse = |issue: String| Err(NoExpression(issue));
     if text.len() > LENGTH_MAX {
@@ -115,7 +115,7 @@ fn compile(text: &str, names: &[&str]) -> Result<Expression<'static, 'static>, N
     Ok(expression)
 }
 
-/// The beginning of a path such as `steps.a.result` that names nothing.
+/// The unknown prefix of a path such as `steps.a.result`, if it has one.
 fn unknown<'a>(path: &'a str, names: &[&str]) -> Option<&'a str> {
     let first = path.split('.').next().unwrap_or_default();
     if names.contains(&first) || LANGUAGE.globals().any(|(own, _)| own == first) {
@@ -137,8 +137,7 @@ fn unknown<'a>(path: &'a str, names: &[&str]) -> Option<&'a str> {
     (!is_known).then(|| &path[..first.len() + 1 + second.len()])
 }
 
-/// Refuses unknown filters and tests, such as in `x|kilos` and `x is heavy`. The language itself looks them up only when it
-/// comes to them.
+/// Refuses unknown filters and tests, as in `x|kilos` and `x is heavy`. minijinja itself looks them up only during evaluation.
 fn check_filters(text: &str) -> Result<(), NoExpression> {
     let mut quote = None;
     let mut before = ' ';
@@ -179,7 +178,7 @@ fn is_unknown(kind: ErrorKind) -> bool {
     )
 }
 
-/// The message without the place, which is always the first line.
+/// The error message without its location, which is always line 1.
 fn plain(error: &minijinja::Error) -> String {
     let text = error.detail().unwrap_or("it cannot be read");
     format!("{}: {text}", error.kind())

@@ -37,10 +37,10 @@ enum Piece {
 pub struct NoValue(pub(crate) String);
 
 impl Template {
-    /// Reads a template about these values. Other names are refused.
+    /// Compiles a template that may use `names`. Other names are refused.
     ///
     /// # Errors
-    /// [`NoExpression`], for the first expression that is none.
+    /// [`NoExpression`], for the first invalid expression.
     pub fn new(json: &serde_json::Value, names: &[&str]) -> Result<Self, NoExpression> {
         Node::new(json, names).map(Self)
     }
@@ -48,7 +48,7 @@ impl Template {
     /// Fills in the values.
     ///
     /// # Errors
-    /// An expression cannot be evaluated, as with a division by zero. The values have more than 1 MiB.
+    /// An expression cannot be evaluated, as with a division by zero, or the inserted values exceed 1 MiB.
     pub fn fill(&self, values: &Values) -> Result<serde_json::Value, NoValue> {
         self.0.fill(&values.0, &Cell::new(0))
     }
@@ -58,7 +58,7 @@ impl Template {
     /// Fills in the values of a text. `insert` says how each of them is written, for example percent-encoded.
     ///
     /// # Errors
-    /// As for [`fill`](Self::fill). It is no text.
+    /// An expression cannot be evaluated, or the template is not a string.
     pub fn fill_text(&self, values: &Values, insert: impl Fn(&str) -> String) -> Result<String, NoValue> {
         let written = |expression| Ok(insert(&as_text(evaluate(expression, &values.0)?)));
         match &self.0 {
@@ -146,7 +146,7 @@ impl Node {
     }
 }
 
-/// Bytes of a value, as JSON or a little less.
+/// The approximate size of a value as JSON, in bytes.
 fn length(value: &serde_json::Value) -> usize {
     match value {
         serde_json::Value::String(text) => text.len() + 2,
@@ -162,7 +162,7 @@ fn length(value: &serde_json::Value) -> usize {
     }
 }
 
-/// A value as part of a text. Null is nothing.
+/// Formats a value for insertion into a string. Null becomes the empty string.
 fn as_text(value: serde_json::Value) -> String {
     match value {
         serde_json::Value::Null => String::new(),
@@ -171,7 +171,7 @@ fn as_text(value: serde_json::Value) -> String {
     }
 }
 
-/// Where the `}` of an expression is, outside its texts and its own braces.
+/// The offset of the `}` that closes an expression. Braces in string literals and nested braces are skipped.
 fn end_of(begun: &str) -> Option<usize> {
     let (mut depth, mut quote, mut is_escaped) = (0, None, false);
     for (at, letter) in begun.char_indices() {

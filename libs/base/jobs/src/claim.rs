@@ -1,4 +1,4 @@
-//! Which jobs are next.
+//! Chooses and claims the next jobs.
 //!
 //! Jobs run by priority, then by due time. Every tenth claim takes those that have been due longest, so that jobs of low
 //! priority are not starved. The query jumps from one lane and priority to the next in the index, so its cost grows with
@@ -9,13 +9,13 @@ use std::collections::HashMap;
 use crate::db::{DbError, Row, Transaction, Value};
 use crate::queue::{COLUMNS, Job, return_jobs};
 
-/// After a pause one job of a lane is tried. If its worker never says how it went, another one is tried after this long.
+/// After a pause, a lane runs one trial job. If its worker never reports a result, another trial starts after this long.
 const TRIAL_MS: i64 = 60_000;
 
-/// What a claim found.
+/// The result of a claim.
 #[derive(Debug, Default)]
 pub struct Claimed {
-    /// The jobs that this worker now has to run. Those that have expired are to be settled without a try.
+    /// The jobs that this worker must now run. Expired jobs are settled without an attempt.
     pub jobs: Vec<Job>,
     /// When the next job may be due, Unix milliseconds. Jobs whose lane is full are not considered.
     pub next_at: Option<i64>,
@@ -26,11 +26,11 @@ pub(crate) struct Head {
     lane: String,
     priority: i64,
     pub(crate) due_at: i64,
-    /// The end of the lane's pause. 0: it does not pause.
+    /// The end of the lane's pause, or 0 if the lane is not paused.
     pub(crate) paused_until: i64,
 }
 
-/// Claims at most `places` jobs under a name of its own, `WORKER/NUMBER`. `free` says how many more jobs a lane may run.
+/// Claims at most `places` jobs under the unique name `WORKER/NUMBER`. `free` says how many more jobs a lane may run.
 ///
 /// # Errors
 /// Those of the database.
@@ -42,7 +42,7 @@ pub fn claim(
     oldest_first: bool,
     free: &dyn Fn(&str) -> usize,
 ) -> Result<Claimed, DbError> {
-    // Nobody knows of the jobs if the answer of this claim was lost and it is made again.
+    // This claim may be a retry after a lost commit reply. Nobody runs the jobs that the first try claimed, so requeue them.
     return_jobs(tx, name)?;
     let mut claimed = Claimed::default();
     let mut taken: HashMap<String, usize> = HashMap::new();
@@ -106,7 +106,7 @@ impl Claimed {
     }
 }
 
-/// Claims one job that is due, unless its lane pauses.
+/// Claims the job `id` if it is due and its lane is not paused.
 pub(crate) fn claim_one(tx: &mut dyn Transaction, name: &str, now: i64, id: &str) -> Result<Option<Job>, DbError> {
     let rows = tx.query(
         &format!(
@@ -120,7 +120,7 @@ pub(crate) fn claim_one(tx: &mut dyn Transaction, name: &str, now: i64, id: &str
     rows.first().map(|row| Job::read(row, false, now)).transpose()
 }
 
-/// Expired jobs are claimed even if their lane pauses or is full.
+/// Claims expired jobs, even if their lane is paused or full.
 fn claim_expired(
     tx: &mut dyn Transaction,
     name: &str,

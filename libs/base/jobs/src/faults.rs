@@ -17,19 +17,19 @@ pub enum Fault {
 #[derive(Debug, Clone, Copy)]
 pub struct Died;
 
-/// The transactions of a program, one of which meets a fault.
+/// Runs a program's transactions and injects a fault into one of them.
 #[derive(Debug)]
 pub struct Transactions<'a> {
-    /// Where they run.
+    /// The database.
     pub db: &'a Database,
     /// Transactions until the fault.
     pub left: usize,
-    /// None once it has happened.
+    /// The fault to inject. `None` once it has happened.
     pub fault: Option<Fault>,
 }
 
 impl Transactions<'_> {
-    /// Runs the next one.
+    /// Runs the next transaction.
     ///
     /// # Errors
     /// The program dies here. The inner error is that of `work`.

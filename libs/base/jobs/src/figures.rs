@@ -1,4 +1,4 @@
-//! Figures that warn of a database that cannot go on like this.
+//! Metrics that warn of a job backlog or a full database.
 
 use std::sync::atomic::AtomicU64;
 
@@ -16,7 +16,7 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// Registers the figures.
+    /// Registers the metrics.
     #[must_use]
     pub fn new(metrics: &Metrics) -> Self {
         let late = "For how long the job has been due that is due longest";
@@ -26,7 +26,7 @@ impl Figures {
         }
     }
 
-    /// Looks at the database.
+    /// Updates the metrics from the database.
     ///
     /// # Errors
     /// Those of the database.

@@ -1,23 +1,23 @@
 //! How many jobs a lane may run at once, in one worker.
 //!
-//! A lane starts with few places. Each success adds one, and a failure takes them away again. So receivers that never
+//! A lane starts with a low concurrency limit. Each success raises it by one, and a failure resets it. So receivers that never
 //! answer cannot fill the worker.
 
 use std::collections::HashMap;
 
-/// Lanes that are remembered. If there are more, the quiet ones begin again with one place.
+/// Most lanes that are tracked. Beyond that, idle lanes are forgotten and return to their initial limit.
 const LANES_MAX: usize = 10_000;
 
 /// How many jobs of one lane may run at the same time.
 #[derive(Debug, Clone, Copy)]
 pub struct Places {
-    /// At the beginning, and after a failure.
+    /// The initial limit, which also applies after a failure.
     pub first: usize,
-    /// After many successes.
+    /// The highest limit that successes can reach.
     pub most: usize,
 }
 
-/// For receivers that nobody here knows.
+/// Low limits, for receivers of unknown capacity.
 pub const CAREFUL: Places = Places { first: 1, most: 10 };
 
 /// The lanes with running jobs, and those that have more places than at first.
@@ -34,7 +34,7 @@ struct Lane {
 }
 
 impl Lanes {
-    /// No jobs are running.
+    /// Creates the state for a worker with no running jobs.
     #[must_use]
     pub fn new(limits: Places) -> Self {
         Self {

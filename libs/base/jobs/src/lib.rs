@@ -1,4 +1,4 @@
-//! Work that must be done later, whatever crashes in between.
+//! A durable job queue: stored work survives crashes.
 //!
 //! A job is stored in the same transaction as the record it belongs to. A worker claims it, does it, and records the
 //! result in the transaction that also settles the job. So each job has exactly one recorded result, although it may
@@ -10,7 +10,7 @@
 //! - [`claim`]: which job is next.
 //! - [`lanes`]: how many jobs a lane may run at once. A *lane* groups the jobs that need the same thing, such as one
 //!   receiver, so that a broken receiver delays only its own jobs.
-//! - [`worker`]: claims jobs and runs them until the stop.
+//! - [`worker`]: claims jobs and runs them until shutdown.
 
 pub mod claim;
 mod clock;

@@ -11,7 +11,7 @@ use crate::db::{DbError, Row, Transaction, Value};
 
 /// The tables. A service makes them with the first step of its migrations.
 ///
-/// `begun_at` is when a run began whose end was not recorded yet.
+/// `begun_at` is the start time of the earliest run whose end is not recorded yet.
 pub const TABLES: &str = "
     CREATE TABLE jobs (
         id TEXT PRIMARY KEY,
@@ -48,10 +48,10 @@ const JOB_PAUSE_MAX: Duration = Duration::from_mins(5);
 const LANE_PAUSE_MAX: Duration = Duration::from_mins(1);
 /// Longest pause that a receiver may ask for.
 const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
-/// After this many failures in a row a lane pauses, whatever they were.
+/// A lane pauses after this many consecutive failures of any kind.
 const LANE_FAILURES_MAX: i64 = 5;
 
-/// A time that does not come: the year 10000, in Unix milliseconds. A job that is due then waits for [`release`].
+/// A time that never comes: the year 10000, in Unix milliseconds. A job with this due time waits for [`release`].
 pub const HELD: i64 = 253_402_300_800_000;
 
 /// Which jobs come first. The numbers are stored.
@@ -61,7 +61,7 @@ pub enum Priority {
     Critical = 0,
     /// Before normal ones.
     High = 1,
-    /// As most are.
+    /// The priority of most jobs.
     Normal = 2,
     /// After all others.
     Low = 3,
@@ -74,9 +74,9 @@ pub struct NewJob<'a> {
     pub id: &'a str,
     /// What to do. The service chooses the names.
     pub kind: &'a str,
-    /// What the service needs for it.
+    /// The payload for the service's handler.
     pub body: &'a str,
-    /// What the job needs, such as a receiver.
+    /// The lane, named after the resource that the job needs, such as a receiver.
     pub lane: &'a str,
     /// Which jobs come first.
     pub priority: Priority,
@@ -89,25 +89,25 @@ pub struct NewJob<'a> {
 /// A job that a worker has claimed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
-    /// As stored.
+    /// The id under which the job was stored.
     pub id: String,
     /// What to do.
     pub kind: String,
-    /// What the service needs for it.
+    /// The payload for the service's handler.
     pub body: String,
-    /// What the job needs.
+    /// The lane, named after the resource that the job needs.
     pub lane: String,
     /// Not tried after this time, Unix milliseconds.
     pub expires_at: i64,
-    /// Number of the claim: 1 for the first one. It never starts again, and only the newest claim can settle the job.
+    /// The fencing token: the number of the claim, from 1. It is never reset, and only the newest claim can settle the job.
     pub run: i64,
-    /// Failures that count, since the job was stored or replayed.
+    /// Runs that ended as [`Outcome::Failed`] since the job was stored or replayed.
     pub failures: i64,
-    /// When an earlier run began that was cut off, Unix milliseconds. Nobody knows what it did.
+    /// The start of an earlier run that was interrupted, Unix milliseconds. Its effect is unknown.
     pub cut_off_since: Option<i64>,
-    /// Last pause.
+    /// The last backoff, before jitter.
     pause_ms: i64,
-    /// It finds out whether its lane works again.
+    /// Whether this run is the trial that tests its lane after a pause.
     is_trial: bool,
 }
 
@@ -139,7 +139,7 @@ pub enum Outcome {
     Done,
     /// To be run again at this time, Unix milliseconds. Nothing failed.
     Later(i64),
-    /// What the job needs cannot be used now. It is tried again until it expires, and its lane pauses.
+    /// The resource that the job needs is unavailable. The job is retried until it expires, and its lane pauses.
     Unavailable {
         /// Why.
         error: String,
@@ -150,9 +150,9 @@ pub enum Outcome {
     Failed {
         /// Why.
         error: String,
-        /// How many failures are repeated. `None`: all of them, until the job expires.
+        /// Most retries after failures. `None`: retry until the job expires.
         repeats_max: Option<i64>,
-        /// The pause before the next run. `None`: a longer one each time.
+        /// The pause before the next run. `None`: exponential backoff.
         pause: Option<Duration>,
     },
     /// Given up. The job is kept for [`replay`].
@@ -162,7 +162,7 @@ pub enum Outcome {
     },
 }
 
-/// What became of a job.
+/// The state of a job after [`settle`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Settled {
     /// It was done.
@@ -200,7 +200,7 @@ pub fn enqueue_new(tx: &mut dyn Transaction, job: &NewJob<'_>) -> Result<bool, D
     insert(tx, job, "ON CONFLICT (id) DO NOTHING")
 }
 
-/// Stores a job in the place of the one with the same id, if there is one. What that one is doing does not count any more.
+/// Stores a job, replacing any job with the same id. A run of the replaced job can no longer record its result.
 ///
 /// # Errors
 /// Those of the database.
@@ -237,8 +237,8 @@ fn values_of(job: &NewJob<'_>) -> [Value; 7] {
 /// Records how a run ended, as part of the transaction that records its results.
 ///
 /// # Errors
-/// [`SettleError::Lost`] if this run does not count any more. The caller returns the error, so that its results are
-/// undone.
+/// [`SettleError::Lost`] if the job was cancelled or taken over. The caller must return the error, so that its results are
+/// rolled back.
 pub fn settle(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64) -> Result<Settled, SettleError> {
     let doubled = job
         .pause_ms
@@ -266,7 +266,7 @@ pub fn settle(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64) 
             &[id, run, job.lane.as_str().into()],
         )?;
         match deleted.first().map(|row| row.get(0)).transpose()? {
-            // Nothing of this lane has failed, as nearly always.
+            // The common case: the lane has no failures to clear.
             Some(0_i64) => return Ok(settled),
             lanes => u64::from(lanes.is_some()),
         }
@@ -301,7 +301,7 @@ pub fn settle(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64) 
 }
 
 impl Outcome {
-    /// Why nothing was done, if so.
+    /// The error message, if the run failed.
     #[must_use]
     pub fn error(&self) -> Option<&str> {
         match self {
@@ -323,13 +323,13 @@ fn settle_lane(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64)
         .map(|row| Ok::<(i64, i64), DbError>((row.get(0)?, row.get(1)?)));
     let (failures, paused_until) = state.transpose()?.unwrap_or((0, 0));
     if paused_until > 0 && !job.is_trial {
-        // This run began before the pause, so it says nothing about what comes after it.
+        // This run began before the pause, so it does not show whether the lane has recovered.
         return Ok(());
     }
     let failure = match outcome {
         Outcome::Unavailable { retry_after, .. } => Some(asked(*retry_after)),
         Outcome::Failed { .. } => None,
-        // These say nothing about the lane. If this was its trial, the next job is one.
+        // These outcomes say nothing about the lane's health. If this was the trial, the next job becomes the trial.
         Outcome::Dead { .. } | Outcome::Later(_) => {
             if job.is_trial {
                 tx.execute(
@@ -397,7 +397,7 @@ pub fn resume(tx: &mut dyn Transaction, lane: &str, now: i64) -> Result<(), DbEr
     Ok(())
 }
 
-/// Lets a job run that was stored as [`HELD`]. False if there is none.
+/// Schedules a job that was stored as [`HELD`]. False if there is no such job.
 ///
 /// # Errors
 /// Those of the database.
@@ -409,7 +409,7 @@ pub fn release(tx: &mut dyn Transaction, id: &str, due_at: i64, expires_at: i64)
     Ok(released > 0)
 }
 
-/// Sets until when a job is tried.
+/// Sets the time at which a job expires.
 ///
 /// # Errors
 /// Those of the database.
@@ -421,7 +421,7 @@ pub fn set_expiry(tx: &mut dyn Transaction, id: &str, expires_at: i64) -> Result
     Ok(())
 }
 
-/// Returns the jobs that were claimed under a name.
+/// Requeues the running jobs that were claimed under `name`.
 pub(crate) fn return_jobs(tx: &mut dyn Transaction, name: &str) -> Result<(), DbError> {
     tx.execute(
         "UPDATE jobs SET state = 'waiting', worker = NULL WHERE worker = $1 AND state = 'running'",
@@ -438,18 +438,18 @@ pub fn delete(tx: &mut dyn Transaction, id: &str) -> Result<bool, DbError> {
     Ok(tx.execute("DELETE FROM jobs WHERE id = $1", &[id.into()])? > 0)
 }
 
-/// How much work there is.
+/// The backlog of the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Load {
     /// Jobs that wait: for their time, for their lane, or for a worker.
     pub waiting_jobs: i64,
     /// Lanes that pause after failures.
     pub paused_lanes: i64,
-    /// How long the job has been due that is due longest, in milliseconds. Lanes that pause do not count.
+    /// How long the most overdue job has been due, in milliseconds. Paused lanes do not count.
     pub late_ms: i64,
 }
 
-/// Counts what waits.
+/// Measures the backlog.
 ///
 /// # Errors
 /// Those of the database.
@@ -475,7 +475,7 @@ pub fn late_ms(tx: &mut dyn Transaction, now: i64) -> Result<i64, DbError> {
     Ok(due.map_or(0, |due| (now - due).max(0)))
 }
 
-/// Changes a pause by up to 20 %, so that jobs that failed together do not return together.
+/// Changes a pause by up to 20 %, so that jobs that failed together do not retry together.
 fn jitter(pause_ms: i64) -> i64 {
     pause_ms * rand::rng().random_range(80..=120) / 100
 }

@@ -1,8 +1,8 @@
-//! Jobs of workers that have died.
+//! Requeues the jobs of dead workers.
 //!
-//! With SQLite there is one worker, and it takes back all running jobs when it starts. With PostgreSQL each worker
-//! raises its `beat` again and again. If another worker sees no change for some time by its own clock, it returns
-//! the silent worker's jobs. So the clocks of two machines are never compared.
+//! With SQLite there is one worker, and it requeues all running jobs when it starts. With PostgreSQL each worker increments its
+//! heartbeat counter, `beat`. If another worker sees no change for some time by its own clock, it requeues the silent worker's
+//! jobs. So the clocks of two machines are never compared.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::db::{Database, DbError, Row, Transaction};
 
-/// How often a worker raises its beat and looks at the others.
+/// How often a worker writes its heartbeat and checks those of the others.
 const BEAT_EVERY: Duration = Duration::from_secs(2);
 /// A worker that has been silent for this long is dead.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -37,13 +37,13 @@ impl Crew {
         }
     }
 
-    /// The name with which those of this worker's claims begin.
+    /// This worker's name, which is the prefix of its claim names.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Raises the beat of this worker, and returns the jobs of dead ones. Must succeed before this worker claims anything:
-    /// one that cannot write its beat will soon count as dead.
+    /// Writes this worker's heartbeat and requeues the jobs of dead workers. Must succeed before this worker claims anything:
+    /// a worker that cannot write its heartbeat will soon count as dead.
     pub(crate) async fn keep(&mut self) -> Result<(), DbError> {
         if !self.db.is_shared() {
             if self.last_round.is_none() {
@@ -64,7 +64,7 @@ impl Crew {
                      ON CONFLICT (name) DO UPDATE SET beat = workers.beat + 1",
                     &[(&name).into()],
                 )?;
-                // Somebody may have counted as dead and have claimed jobs after that.
+                // A worker may have claimed jobs after it was declared dead.
                 tx.execute(
                     "UPDATE jobs SET state = 'waiting', worker = NULL WHERE state = 'running'
                          AND NOT EXISTS (SELECT 1 FROM workers WHERE jobs.worker LIKE workers.name || '/%')",
@@ -77,7 +77,7 @@ impl Crew {
             .await?;
         let now = Instant::now();
         if self.last_round.is_some_and(|last| now - last > SILENCE_MAX / 2) {
-            // The database was away, and nobody could write a beat.
+            // The database may have been unreachable, so silence proves nothing.
             self.others.clear();
         }
         self.last_round = Some(now);
@@ -94,7 +94,7 @@ impl Crew {
         Ok(())
     }
 
-    /// Returns what this worker has not finished.
+    /// Deregisters this worker and requeues its unfinished jobs.
     pub(crate) async fn leave(self) -> Result<(), DbError> {
         let name = self.name;
         self.db.write(move |tx| bury(tx, &name, None)).await
@@ -109,7 +109,7 @@ fn return_all(tx: &mut dyn Transaction) -> Result<(), DbError> {
     Ok(())
 }
 
-/// Removes a worker and returns its jobs, unless its beat has changed.
+/// Removes a worker and requeues its jobs, unless its heartbeat has changed.
 fn bury(tx: &mut dyn Transaction, name: &str, beat: Option<i64>) -> Result<(), DbError> {
     let buried = match beat {
         Some(beat) => tx.execute(

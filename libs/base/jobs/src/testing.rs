@@ -1,4 +1,4 @@
-//! A PostgreSQL server for all tests of one program, made of the programs that Debian installs.
+//! A PostgreSQL server shared by all tests of one program. It uses the binaries that Debian installs.
 
 #![expect(
     clippy::unwrap_used,
@@ -15,8 +15,7 @@ use std::time::{Duration, Instant};
 /// How long the server may take to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs the server until the end of its input, which is the end of the test program, however that ends. Then it deletes
-/// the data.
+/// A script that runs the server until stdin closes, which happens however the test program ends. Then it deletes the data.
 const WATCHDOG: &str = r#"
 "$@" </dev/null >"$DIR/server.log" 2>&1 &
 server=$!
@@ -45,7 +44,7 @@ impl Server {
             .as_ref()
     }
 
-    /// A server that keeps what it has committed, with its data below `dir`. For benchmarks.
+    /// Starts a server with `fsync` on and its data below `dir`. For benchmarks.
     #[must_use]
     pub fn durable(dir: &Path) -> Option<Self> {
         Self::start(dir, "fsync=on")
@@ -74,7 +73,7 @@ impl Server {
             .output();
         let initialised = initialised.unwrap();
         assert!(initialised.status.success(), "{initialised:?}");
-        // Only a socket: no port that somebody else could have.
+        // Listen on a Unix socket only, because a TCP port could be in use.
         let postgres = server.program("postgres");
         let child = Command::new("sh")
             .args(["-c", WATCHDOG, "watchdog"])

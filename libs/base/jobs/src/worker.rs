@@ -1,4 +1,4 @@
-//! Claims jobs and runs them until the stop.
+//! Claims jobs and runs them until shutdown.
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -20,20 +20,20 @@ use crate::takeover::Crew;
 
 /// Jobs that one worker runs at the same time.
 const PLACES: usize = 1_000;
-/// Every so many claims the jobs that have been due longest come first.
+/// One claim in this many ignores priorities and takes the most overdue jobs first.
 const OLDEST_FIRST_EVERY: u64 = 10;
-/// A worker looks for jobs at least this often, in case a clock was set.
+/// A worker polls for jobs at least this often, in case the wall clock has jumped.
 const LOOK_EVERY: Duration = Duration::from_mins(1);
-/// How often it looks when other processes may add jobs.
+/// The poll interval when other processes may add jobs.
 const LOOK_EVERY_SHARED: Duration = Duration::from_secs(1);
 /// Pause after an error of the database.
 const DATABASE_PAUSE: Duration = Duration::from_secs(1);
-/// How long running jobs may take after the stop signal. What has not ended by then runs again.
+/// How long running jobs may take after the stop signal. Jobs that have not ended by then run again later.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a service does with its jobs.
 pub trait Handler: Send + Sync + 'static {
-    /// What a try gave.
+    /// The result of one attempt.
     type Result: Send + Sync + 'static;
 
     /// Does the job. It may be cut off at any point, and tried again.
@@ -51,7 +51,7 @@ pub trait Handler: Send + Sync + 'static {
         now: i64,
     ) -> Result<Settled, SettleError>;
 
-    /// The same, for handlers that store further jobs.
+    /// Like [`record`](Self::record), for handlers that store follow-up jobs.
     ///
     /// # Errors
     /// As for [`record`](Self::record).
@@ -73,7 +73,7 @@ pub trait Handler: Send + Sync + 'static {
 /// The jobs that were stored together with a result.
 #[derive(Debug, Clone, Default)]
 pub struct Next {
-    /// One of them that is due. The worker runs it at once, without another transaction to claim it.
+    /// The id of one such job that is due. The worker runs it at once, without another transaction to claim it.
     pub id: Option<String>,
     /// Whether there are others.
     pub has_others: bool,
@@ -131,7 +131,7 @@ impl<H: Handler> Worker<H> {
         }
     }
 
-    /// Runs jobs until the stop.
+    /// Runs jobs until shutdown.
     pub async fn run(self, beat: Heartbeat, shutdown: Shutdown) {
         let mut crew = Crew::new(self.db.clone());
         let mut running: JoinSet<JobEnd> = JoinSet::new();
@@ -168,7 +168,7 @@ impl<H: Handler> Worker<H> {
         }
     }
 
-    /// Claims and starts jobs. Returns how long there is nothing to do.
+    /// Claims and starts jobs. Returns how long to sleep before the next round.
     async fn round(
         &self,
         crew: &mut Crew,
@@ -205,7 +205,7 @@ impl<H: Handler> Worker<H> {
             .await
     }
 
-    /// Runs a job, then the one that follows from it, and so on.
+    /// Runs a job, then its follow-up job, and so on.
     async fn run_jobs(self, mut job: Job, crew: String, shutdown: Shutdown) -> JobEnd {
         loop {
             let (ended, next) = self.run_job(job, &crew, &shutdown).await;
@@ -217,7 +217,7 @@ impl<H: Handler> Worker<H> {
         }
     }
 
-    /// Tries a job and records the result, however long the database is away. Returns also the next job, if there is one.
+    /// Attempts a job and records the result, waiting out any database outage. Also returns the follow-up job, if there is one.
     async fn run_job(&self, job: Job, crew: &str, shutdown: &Shutdown) -> (JobEnd, Option<Job>) {
         let result = if job.expires_at > self.clock.now() {
             match AssertUnwindSafe(self.handler.attempt(&job)).catch_unwind().await {
@@ -245,7 +245,7 @@ impl<H: Handler> Worker<H> {
             })
             .await;
         let Some((settled, next, has_others)) = recorded else {
-            // If the answer of a first try was lost, nobody runs what it had claimed.
+            // An earlier try may have committed and lost its reply. Nobody runs the follow-up job that it claimed, so requeue it.
             self.insist(|_| {
                 let name = name.clone();
                 self.db.write(move |tx| Ok(return_jobs(tx, &name)?))

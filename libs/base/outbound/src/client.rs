@@ -28,7 +28,7 @@ use url::Host;
 use crate::reach::{Reach, Rules, refused};
 use crate::tls;
 
-/// A server that does not accept a connection by then counts as away.
+/// A server that does not accept a connection within this time counts as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Idle connections are closed after this long. Many servers close them after a minute.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,7 +37,7 @@ const IDLE_PER_SERVER: usize = 10;
 /// Bytes of an answer that are enough for an error message.
 pub const SHORT_REPLY_BYTES: usize = 4 * 1024;
 
-/// Names that are looked up at the same time. Each takes a thread, and other work needs threads too.
+/// Limits concurrent DNS lookups. Each takes a blocking thread, and other work needs those too.
 static LOOKUPS: Semaphore = Semaphore::const_new(64);
 
 /// A request.
@@ -45,13 +45,13 @@ static LOOKUPS: Semaphore = Semaphore::const_new(64);
 pub struct Request<'a> {
     /// `POST` and the like.
     pub method: Method,
-    /// Where to, as the user wrote it.
+    /// The URL, as the user wrote it.
     pub url: &'a str,
     /// All headers but `Host` and `Content-Length`.
     pub headers: HeaderMap,
-    /// What is sent.
+    /// The request body.
     pub body: Bytes,
-    /// How long all of it may take.
+    /// The time limit for the whole exchange.
     pub timeout: Duration,
     /// Bytes of the answer that are kept. The rest is not read.
     pub reply_max_bytes: usize,
@@ -124,7 +124,7 @@ impl Outbound {
         Ok(Self { rules, clients })
     }
 
-    /// Checks a URL without connecting: its form, and its address if it is written as a number.
+    /// Checks a URL without connecting: its form, and its address if the host is an IP literal.
     ///
     /// # Errors
     /// [`SendError::Unusable`]
@@ -211,7 +211,7 @@ async fn beginning(mut body: Incoming, max_bytes: usize) -> Result<Bytes, SendEr
     Ok(read.into())
 }
 
-/// Finds out whether the server was reached.
+/// Classifies a client error by whether the request may have reached the server.
 fn explain(error: &hyper_util::client::legacy::Error) -> SendError {
     let mut text = Vec::new();
     let mut cause = error.source();

@@ -6,7 +6,7 @@
 //!
 //! - [`reach`]: which addresses may be reached, and the exceptions.
 //! - [`client`]: the client.
-//! - [`signature`]: how receivers know who has sent a message.
+//! - [`signature`]: webhook signatures, with which receivers verify the sender.
 //! - [`tls`]: which servers are trusted.
 
 pub mod client;

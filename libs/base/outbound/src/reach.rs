@@ -16,7 +16,7 @@ pub struct Rules {
     pub allow_hosts: Vec<String>,
 }
 
-/// What a connection may lead to.
+/// The addresses that a connection may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Reach {
     /// `https`: public addresses and allowed networks.
@@ -67,7 +67,7 @@ impl Rules {
         }
     }
 
-    /// Reads a URL and decides what its connection may lead to.
+    /// Parses a URL and decides which addresses its connection may use.
     pub(crate) fn target(&self, url: &str) -> Result<(Url, Reach), SendError> {
         let unusable = |why: &str| SendError::Unusable(format!("{why}; expected https://HOST/PATH"));
         let url = Url::parse(url).map_err(|error| unusable(&error.to_string()))?;

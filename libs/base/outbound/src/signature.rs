@@ -11,7 +11,7 @@ pub const ID: &str = "webhook-id";
 pub const TIMESTAMP: &str = "webhook-timestamp";
 /// The header with the signatures, separated by spaces.
 pub const SIGNATURE: &str = "webhook-signature";
-/// How a secret begins.
+/// The prefix of a secret.
 pub const SECRET_PREFIX: &str = "whsec_";
 /// The only version of signatures with a shared secret.
 const VERSION: &str = "v1,";
@@ -38,7 +38,7 @@ pub fn is_signed(secret: &str, id: &str, timestamp: &str, body: &str, signatures
     })
 }
 
-/// The key in a secret, which is base64. Any other text is none: nobody must be able to guess the key.
+/// Decodes the key from a base64 secret. Empty or invalid text gives `None`, because a fallback key could be guessed.
 fn key(secret: &str) -> Option<hmac::Key> {
     let text = secret.strip_prefix(SECRET_PREFIX).unwrap_or(secret);
     let bytes = BASE64_STANDARD.decode(text).ok().filter(|bytes| !bytes.is_empty())?;

@@ -33,7 +33,7 @@ pub fn is_line(text: &str, max: usize) -> bool {
     !text.is_empty() && is_short(text, max) && !text.contains(char::is_control)
 }
 
-/// Checks how much JSON this is. What nests deeper could be stored, but not read again.
+/// Checks the size and nesting depth of JSON. Deeper JSON could be stored, but not parsed again.
 ///
 /// # Errors
 /// [`Refusal::Invalid`]
@@ -72,7 +72,7 @@ pub fn check_texts(field: &str, texts: &[String]) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Checks a name that stands in URLs and addresses.
+/// Checks a name that is used in URLs and addresses.
 ///
 /// # Errors
 /// [`Refusal::Invalid`]
@@ -143,7 +143,7 @@ pub fn date(field: &str, text: &str) -> Result<i64, Refusal> {
 /// The time in a column, as JSON.
 ///
 /// # Errors
-/// It has something else.
+/// The column is missing or is neither an integer nor null.
 pub fn time(row: &Row, column: usize) -> Result<Value, DbError> {
     Ok(row.get::<Option<i64>>(column)?.map(show_time).into())
 }

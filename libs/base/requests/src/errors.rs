@@ -38,7 +38,7 @@ async fn rewrite(response: Response) -> Response {
     (head.status, head.headers, axum::Json(answer)).into_response()
 }
 
-/// The status of an error, and `{"error","message","detail","details"}`. Answers about many things have one for each that failed.
+/// The status of an error, and its body `{"error","message","detail","details"}`. Bulk responses have one for each failed item.
 #[must_use]
 pub fn describe(error: &ApiError) -> (StatusCode, Value) {
     let mut body = error.body();

@@ -1,6 +1,6 @@
 //! What the APIs of services with a database have in common.
 //!
-//! - [`Refusal`]: why a request is not done, and [`with_own_errors`]: the answer that says so.
+//! - [`Refusal`]: why a request is refused, and [`with_own_errors`]: the error response.
 //! - [`object`]: objects in requests. [`checks`]: single values.
 //! - [`stored`]: transactions, and JSON in columns.
 

@@ -10,7 +10,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-/// A value that was an object.
+/// A value that deserializes only from a JSON object.
 struct Object<T>(T);
 
 struct ObjectVisitor<T>(PhantomData<T>);
@@ -33,7 +33,7 @@ impl<'a, T: Deserialize<'a>> Deserialize<'a> for Object<T> {
     }
 }
 
-/// An object, and no array of its fields.
+/// Deserializes a JSON object, and refuses an array of its fields.
 ///
 /// # Errors
 /// Those of the deserializer.
@@ -41,7 +41,7 @@ pub fn object<'a, D: Deserializer<'a>, T: Deserialize<'a>>(field: D) -> Result<T
     Object::deserialize(field).map(|object| object.0)
 }
 
-/// The same, or null.
+/// Deserializes a JSON object or null.
 ///
 /// # Errors
 /// Those of the deserializer.
@@ -50,7 +50,7 @@ pub fn object_or_null<'a, D: Deserializer<'a>, T: Deserialize<'a>>(field: D) -> 
     Ok(object.map(|object| object.0))
 }
 
-/// A list of such objects.
+/// Deserializes a list of JSON objects.
 ///
 /// # Errors
 /// Those of the deserializer.

@@ -5,27 +5,27 @@ use service::http::ApiError;
 
 use crate::errors::KIND;
 
-/// Why a request is not done. The API turns it into an answer.
+/// Why a request is refused. The API turns it into an error response.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Refusal {
     /// A field has the wrong value.
     #[error("{field}: {issue}")]
     Invalid {
-        /// Where it stands in the request.
+        /// The path of the field in the request.
         field: String,
         /// What is wrong, and what is expected.
         issue: String,
     },
-    /// There is no such thing, or it belongs to somebody else.
+    /// The resource does not exist, or belongs to another owner.
     #[error("{0}")]
     NotFound(String),
     /// The present state does not allow it.
     #[error("{0}")]
     Conflict(String),
-    /// The idempotency key belongs to another body.
+    /// The idempotency key was used before with a different body.
     #[error("the idempotency key belongs to {0}, which had another body")]
     OtherBody(String),
-    /// The machine failed.
+    /// An internal error, such as failed I/O.
     #[error("{0}")]
     Failed(String),
     /// The database failed.
@@ -33,7 +33,7 @@ pub enum Refusal {
     Db(#[from] DbError),
 }
 
-/// For transactions whose caller only knows the database.
+/// For transactions whose caller handles only [`DbError`].
 impl From<Refusal> for DbError {
     fn from(refusal: Refusal) -> Self {
         match refusal {

@@ -19,10 +19,10 @@ pub struct Store {
 }
 
 impl Store {
-    /// Changes the database, also if the caller does not wait for it, and wakes the worker.
+    /// Runs a write transaction and wakes the worker. Both happen even if the caller stops waiting.
     ///
     /// # Errors
-    /// What the work refuses.
+    /// The [`Refusal`] of `work`, or a database error.
     pub async fn write<T: Send + 'static>(
         &self,
         work: impl FnMut(&mut dyn Transaction) -> Result<T, Refusal> + Send + 'static,
@@ -39,7 +39,7 @@ impl Store {
     /// Reads the database.
     ///
     /// # Errors
-    /// What the work refuses.
+    /// The [`Refusal`] of `work`, or a database error.
     pub async fn read<T: Send + 'static>(
         &self,
         work: impl FnMut(&mut dyn Transaction) -> Result<T, Refusal> + Send + 'static,
@@ -51,12 +51,12 @@ impl Store {
 /// Reads JSON that this program has stored.
 ///
 /// # Errors
-/// It was changed by somebody else.
+/// The text does not parse as `T`, which means that something else has changed it.
 pub fn json<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, DbError> {
     serde_json::from_str(text).map_err(|error| DbError::Unexpected(error.to_string()))
 }
 
-/// Maps and lists of texts always become JSON.
+/// Serializes a value as JSON. That cannot fail for maps and lists of strings; a failure gives an empty string.
 #[must_use]
 pub fn text<T: Serialize>(value: &T) -> String {
     serde_json::to_string(value).unwrap_or_default()

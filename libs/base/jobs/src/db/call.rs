@@ -1,15 +1,15 @@
-//! A transaction that waits for its turn, without its types. So the engines are compiled once and not for each result.
+//! A queued transaction with its types erased, so that the engines are compiled once and not for each result type.
 
 use tokio::sync::oneshot;
 
 use super::{DbError, Transaction};
 
-/// The work of one transaction, and who waits for its result.
+/// The work of one transaction, and the channel to its caller.
 pub(super) trait Call: Send {
     /// Runs the work. Returns false if its changes must be undone.
     fn run(&mut self, tx: &mut dyn Transaction) -> bool;
 
-    /// Hands over the result of the last run, or why it took no effect.
+    /// Sends the caller the result of the last run, or the error that prevented the commit.
     fn end(self: Box<Self>, committed: Result<(), DbError>);
 }
 
@@ -41,7 +41,7 @@ where
     }
 }
 
-/// Packs `work`. Its result comes through the receiver.
+/// Wraps `work` in a [`Call`]. The receiver gets its result.
 pub(super) fn call<T, E>(
     work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
 ) -> (Box<dyn Call>, oneshot::Receiver<Result<T, E>>)

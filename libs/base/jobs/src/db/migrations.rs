@@ -5,7 +5,7 @@
 
 use super::{DbError, Transaction, Value};
 
-/// The steps of a service: SQL statements, separated by semicolons, which occur nowhere else. The first one has number 1.
+/// The migration steps of a service, numbered from 1. A step is split into statements at every semicolon, so it must have no others.
 #[derive(Debug, Clone, Copy)]
 pub struct Migrations(pub &'static [&'static str]);
 

@@ -26,14 +26,14 @@ pub use self::postgres::{URL_FORM, check_url};
 use self::sqlite::Sqlite;
 pub use self::value::{Column, Row, Value};
 
-/// How long the log may be read before [`Database::scrub`] gives up, and how often it tries.
+/// How long [`Database::scrub`] waits for readers to release the write-ahead log, and the pause between its tries.
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(30);
 const SCRUB_PAUSE: Duration = Duration::from_millis(20);
 
-/// Why a transaction was not done.
+/// Why a transaction failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DbError {
-    /// Another transaction was in the way, or has already stored a row with the same key.
+    /// The transaction conflicted with another one, or a row with the same key exists.
     #[error("another transaction was in the way: {0}")]
     Conflict(String),
     /// The database cannot be used now: it cannot be reached, or its disk is full.
@@ -44,7 +44,7 @@ pub enum DbError {
     Unexpected(String),
 }
 
-/// A transaction under way.
+/// An open transaction.
 pub trait Transaction {
     /// Runs one statement and returns its rows.
     ///
@@ -66,18 +66,18 @@ pub trait Transaction {
         self.execute(sql, values).map(drop)
     }
 
-    /// What a `SELECT` ends with that takes rows for itself and leaves out those that others have taken. Nothing on
-    /// SQLite, where one transaction writes at a time.
+    /// The `SELECT` suffix that locks the selected rows and skips rows that others have locked. Empty on SQLite, where one
+    /// transaction writes at a time.
     fn skip_locked(&self) -> &'static str {
         ""
     }
 
-    /// What a `SELECT` ends with that lets nobody else change its rows until the commit. Nothing on SQLite, as above.
+    /// The `SELECT` suffix that locks the selected rows until the commit. Empty on SQLite, which has a single writer.
     fn for_update(&self) -> &'static str {
         ""
     }
 
-    /// Bytes in use on SQLite, without what was deleted. None on a server, whose operator looks after its disk.
+    /// Bytes in use on SQLite, without free pages. `None` on PostgreSQL, whose operator monitors the disk.
     ///
     /// # Errors
     /// As for [`query`](Self::query).
@@ -93,8 +93,7 @@ enum Access {
     Write,
 }
 
-/// Runs work on a thread for blocking work, once there is a place for it. The work keeps its place to its end, even if
-/// the caller gives up.
+/// Runs `work` on a blocking thread once a permit is free. The work holds the permit until it ends, even if the caller gives up.
 async fn block(places: &Arc<Semaphore>, work: impl FnOnce() + Send + 'static) {
     let Ok(place) = Arc::clone(places).acquire_owned().await else {
         return;
@@ -146,7 +145,7 @@ impl Database {
 
     /// Runs `work` in one transaction, and again after a conflict or a broken connection. So `work` must have no effect
     /// outside the transaction. If the connection breaks during a commit, the transaction may have taken effect or not:
-    /// `work` therefore looks first whether its own rows are already there.
+    /// `work` must therefore first check whether its own rows already exist.
     ///
     /// # Errors
     /// The error of `work`, after which nothing is changed, or the error of the database.
@@ -203,7 +202,7 @@ impl Database {
     /// with its next `VACUUM`.
     ///
     /// # Errors
-    /// Those of the database. The log was read for too long to be emptied.
+    /// The database failed, or readers held the write-ahead log for too long to empty it.
     pub async fn scrub(&self) -> Result<(), DbError> {
         let Engine::Sqlite(sqlite) = &self.0 else { return Ok(()) };
         sqlite.empty_log();

@@ -1,8 +1,7 @@
-//! PostgreSQL: transactions on threads for blocking work, over a few connections. A thread that waits for an answer also reads and
-//! writes its connection: with a task for that, two changes of threads would cost more than the server needs for most statements.
+//! PostgreSQL: transactions run on blocking threads over a small connection pool. The thread that waits for a reply also drives the
+//! connection's I/O. A separate task would add two thread switches, which cost more than most statements take on the server.
 //!
-//! A transaction that meets another one is run again: after a deadlock, and after a row that another transaction stored
-//! first. The second run sees that row.
+//! A transaction is retried after a conflict: a deadlock, or a row that another transaction inserted first. The retry sees that row.
 
 use std::collections::HashMap;
 use std::error::Error as _;
@@ -34,15 +33,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const STATEMENT_TIMEOUT_MS: u64 = 10_000;
 /// How long data may stay unacknowledged before the connection counts as broken.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// A quiet connection is tested this often.
+/// The TCP keepalive interval.
 const KEEPALIVE: Duration = Duration::from_secs(5);
-/// A transaction that failed because of others, or of the connection, is not started again after this long.
+/// Retries after conflicts and connection failures stop after this long.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
 /// Pause before a transaction is run again.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// Most statements that wait for the next one.
+/// Most statements that are buffered before they are sent.
 const UNSENT_MAX: usize = 30;
-/// Number of the lock that keeps two programs from changing the tables at once: "DDJB", as our SQLite files say.
+/// The id of the advisory lock that serializes migrations: "DDJB", the application id of our SQLite files.
 const MIGRATION_LOCK: i64 = 0x4444_4A42;
 
 /// A server. Clones share its connections.
@@ -64,24 +63,24 @@ impl std::fmt::Debug for Postgres {
     }
 }
 
-/// A connection and the statements that it knows.
+/// A connection and its prepared statements.
 struct Connection {
     client: Client,
     traffic: Traffic,
     statements: HashMap<String, Statement>,
 }
 
-/// Reads and writes a connection while somebody waits for an answer.
+/// The future that drives a connection's I/O. It is polled only while a caller waits for a reply.
 struct Traffic(Pin<Box<dyn FusedFuture<Output = Result<(), Error>> + Send>>);
 
 impl Traffic {
-    /// Waits for an answer. Only for threads for blocking work.
+    /// Blocks until the reply arrives. Call it only on a blocking thread.
     fn wait<T>(&mut self, answer: impl Future<Output = Result<T, Error>>) -> Result<T, DbError> {
         let answered = async {
             tokio::select! {
                 biased;
                 answer = answer => answer,
-                // If the server closed it properly, the answer is an error.
+                // After a clean close by the server, `answer` itself fails.
                 Err(error) = &mut self.0 => Err(error),
             }
         };
@@ -172,8 +171,7 @@ impl Postgres {
         call.end(ended);
     }
 
-    /// Runs the call in one transaction. An error means that it has to be run again, or that nobody can tell what became
-    /// of it.
+    /// Runs the call in one transaction. An error means that the call must be retried, or that its outcome is unknown.
     fn attempt(&self, call: &mut dyn Call, access: Access) -> Result<(), DbError> {
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
         let mut connection = match idle.filter(|connection| !connection.client.is_closed()) {
@@ -239,12 +237,12 @@ impl Connection {
 
 /// An open transaction.
 ///
-/// Its beginning, and statements whose results nobody needs, go out together with the next one that somebody waits for.
+/// Its start, and statements whose results nobody needs, are pipelined with the next statement whose result is awaited.
 struct Open<'a> {
     client: &'a Client,
     traffic: &'a mut Traffic,
     statements: &'a mut HashMap<String, Statement>,
-    /// How it begins, until that was sent.
+    /// The statement that starts the transaction. `None` once it is sent.
     begin: Option<&'static str>,
     unsent: Vec<(Statement, Vec<Value>)>,
     /// The first error, even if the work ignored it: PostgreSQL refuses all further statements.
@@ -252,7 +250,7 @@ struct Open<'a> {
 }
 
 impl Open<'_> {
-    /// Sends what is unsent, then `answer`, and waits for all of it.
+    /// Sends the buffered statements, then the request of `answer`, and waits for all replies.
     fn wait<T>(&mut self, answer: impl Future<Output = Result<T, Error>>) -> Result<T, DbError> {
         let (client, begin, unsent) = (self.client, self.begin.take(), take(&mut self.unsent));
         let begun = async {
@@ -281,7 +279,7 @@ impl Open<'_> {
         Ok(statement)
     }
 
-    /// Remembers an error.
+    /// Records the first error of the transaction.
     fn seen<T>(&mut self, result: Result<T, DbError>) -> Result<T, DbError> {
         if let Err(error) = &result {
             self.failure.get_or_insert_with(|| error.clone());
@@ -340,7 +338,7 @@ impl ToSql for Value {
             Self::Integer(value) if *column == Type::INT4 => i32::try_from(*value)?.to_sql(column, out),
             Self::Integer(value) if *column == Type::INT8 => value.to_sql(column, out),
             Self::Real(value) if *column == Type::FLOAT8 => value.to_sql(column, out),
-            // PostgreSQL refuses zero bytes, which answers of receivers may have.
+            // PostgreSQL refuses NUL bytes in text, and responses of receivers may contain them.
             Self::Text(value) if *column == Type::TEXT => value.replace('\0', "\u{FFFD}").to_sql(column, out),
             other => Err(format!("{other:?} is no {column}").into()),
         }

@@ -22,15 +22,15 @@ use super::{Access, Call, DbError, MigrationError, Migrations, Row, Transaction,
 
 /// `PRAGMA application_id` of our files: "DDJB".
 const APPLICATION_ID: i32 = 0x4444_4A42;
-/// Transactions that may wait for the writer. Further callers wait before they can join.
+/// Capacity of the writer's queue. Further callers wait for room.
 const QUEUE_MAX: usize = 1024;
 /// Most transactions in one commit. More would let the first one wait too long.
 const COMMIT_MAX: usize = 256;
-/// Reads at the same time.
+/// Most concurrent reads.
 const READERS: usize = 4;
 /// Prepared statements that a connection keeps: more than a service has.
 const STATEMENT_CACHE: usize = 128;
-/// Length of the log, in pages of 4 KiB, from which it is copied into the database.
+/// Length of the write-ahead log, in pages of 4 KiB, that triggers a checkpoint.
 const CHECKPOINT_PAGES: u32 = 1_000;
 
 /// An SQLite file that cannot be used. Each message says what to do.
@@ -41,13 +41,13 @@ pub(super) enum OpenError {
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
     /// Another process uses it.
     #[error("DB_FILE {0:?}: another program uses it; stop that one, or choose another file")]
     InUse(PathBuf),
-    /// It is not ours.
+    /// The file is another program's database.
     #[error("DB_FILE {0:?}: this is a database of another program; choose another file")]
     Foreign(PathBuf),
     /// Its tables cannot be used.
@@ -55,7 +55,7 @@ pub(super) enum OpenError {
     Tables {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The migration error.
         source: MigrationError,
     },
     /// SQLite cannot use it.
@@ -63,7 +63,7 @@ pub(super) enum OpenError {
     Sqlite {
         /// The file.
         path: PathBuf,
-        /// What SQLite said.
+        /// The SQLite error.
         source: rusqlite::Error,
     },
 }
@@ -77,7 +77,7 @@ pub(super) struct Sqlite {
     readers: Arc<Readers>,
 }
 
-/// Connections for reading. Each read holds the lock shared; closing all connections needs it alone.
+/// The pool of read connections. Each read holds the lock shared; closing all connections holds it exclusively.
 #[derive(Debug)]
 struct Readers {
     path: PathBuf,
@@ -149,7 +149,7 @@ impl Sqlite {
         self.empties_log.load(Ordering::Relaxed)
     }
 
-    /// Lets a call join the queue of the writer, or read at once.
+    /// Queues a write for the writer thread, or runs a read on a read connection.
     pub(super) async fn start(&self, call: Box<dyn Call>, access: Access) {
         match access {
             // The writer has ended only if it panicked. The caller learns of it, because the call is dropped.
@@ -206,7 +206,7 @@ impl Writer {
         }
     }
 
-    /// Runs the calls and commits them together. After an error none of them counts.
+    /// Runs the calls and commits them together. An error fails all of them.
     fn commit(&mut self, calls: &mut [Box<dyn Call>]) -> Result<(), DbError> {
         let connection = match self.connection.take() {
             Some(connection) => connection,
@@ -268,7 +268,7 @@ fn commit_together(connection: &Connection, calls: &mut [Box<dyn Call>]) -> rusq
     connection.execute_batch("BEGIN IMMEDIATE")?;
     for call in calls {
         connection.prepare_cached("SAVEPOINT work")?.execute([])?;
-        // A panic is the end of this call and not of the writer. Its message was logged.
+        // A panic fails this call but must not end the writer. Its message is already logged.
         let run = AssertUnwindSafe(|| call.run(&mut Open(connection)));
         if !catch_unwind(run).unwrap_or(false) {
             connection.prepare_cached("ROLLBACK TO work")?.execute([])?;
@@ -281,7 +281,7 @@ fn commit_together(connection: &Connection, calls: &mut [Box<dyn Call>]) -> rusq
 fn open_writer(path: &Path, log_pages: &Arc<AtomicU32>) -> rusqlite::Result<Connection> {
     let mut connection = sqlite::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE, STATEMENT_CACHE)?;
     let length = Arc::clone(log_pages);
-    // This takes the place of SQLite's own hook, which would copy the log.
+    // This replaces SQLite's own hook, which would run checkpoints.
     let hook = move |_: &mut _, pages| {
         length.store(u32::try_from(pages).unwrap_or_default(), Ordering::Relaxed);
         Ok(())
@@ -308,8 +308,8 @@ fn prepare(connection: &Connection) -> rusqlite::Result<()> {
     sqlite::make_durable(connection)
 }
 
-/// SQLite would write what a savepoint may have to restore to a temporary file, which took most of the writer's time. Migrations do
-/// without this, because it also keeps what they sort in memory.
+/// Keeps savepoint journals in memory: writing them to a temporary file would take most of the writer's time. Migrations run
+/// without this setting, because it also keeps their sorts in memory.
 fn keep_savepoints_in_memory(connection: &Connection) -> rusqlite::Result<()> {
     connection.pragma_update(None, "temp_store", "MEMORY")
 }

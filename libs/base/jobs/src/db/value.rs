@@ -105,7 +105,7 @@ impl<T: Column> Column for Option<T> {
     }
 }
 
-/// A row of an answer.
+/// A row of a query result.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Row(pub(super) Vec<Value>);
 
