@@ -1,4 +1,4 @@
-//! Who hears of an event: destinations that named it, subscriptions, and those who read the stream.
+//! Routes an event to the destinations, subscriptions and streams that want it.
 
 use std::cell::LazyCell;
 use std::collections::HashSet;
@@ -14,19 +14,19 @@ use crate::stream;
 use crate::subscriber::{Subscriber, destinations};
 use crate::vault::Vault;
 
-/// All who may hear of events of one owner.
+/// The possible receivers of one owner's events, and the owner's rules.
 #[derive(Debug)]
 pub(crate) struct Audience {
     pub(crate) owner: String,
     pub(crate) destinations: Vec<Subscriber>,
     listeners: Vec<Listener>,
     rules: Vec<rules::Ready>,
-    /// Since when somebody reads the stream of everything.
+    /// When the stream of all events was opened. None if it is not open.
     stream_since: Option<i64>,
 }
 
 impl Audience {
-    /// Reads who may hear of events. `publishes`: there will be some, and not only messages for named destinations.
+    /// Loads the audience of `owner`. Without `publishes` it loads only the destinations, which is enough for named receivers.
     pub(crate) fn of(
         tx: &mut dyn Transaction,
         vault: &Vault,
@@ -49,7 +49,7 @@ impl Audience {
         Ok(audience)
     }
 
-    /// Tells the stream and the subscriptions of an event. Returns who gets which message.
+    /// Applies the rules to an event, and passes it to the stream and the subscriptions. Returns its routing.
     pub(crate) fn hear(
         &self,
         event: &Event<'_>,
@@ -91,12 +91,12 @@ impl Audience {
     }
 }
 
-/// What becomes of an event.
+/// The receivers, priority and payload of an event after routing.
 #[derive(Debug, Default)]
 pub(crate) struct Routing {
     pub(crate) receivers: Vec<Receiver>,
     /// Set by a rule.
     pub(crate) priority: Option<PriorityName>,
-    /// Likewise, as JSON.
+    /// JSON from a rule's template.
     pub(crate) payload: Option<String>,
 }

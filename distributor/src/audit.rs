@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::status::{Filter, LIMIT_MAX};
 
-/// Notes an action of `owner`, in the transaction that does it.
+/// Records an action of `owner`, in the transaction that performs it.
 pub(crate) fn note(
     tx: &mut dyn Transaction,
     owner: &str,

@@ -20,7 +20,7 @@ pub(crate) const DISTRIBUTIONS_MAX: usize = 1_000;
 /// The body of `POST /distribution/bulk-submit`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Batch {
-    /// For distributions that name no tenant.
+    /// The default for distributions without a `tenant_id`.
     #[serde(default)]
     tenant_id: Option<String>,
     #[serde(deserialize_with = "objects")]
@@ -31,29 +31,29 @@ pub(crate) struct Batch {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Options {
-    /// All at once, unless this is false.
+    /// The distributions are sent in parallel unless this is false.
     #[serde(default)]
     parallel_execution: Option<bool>,
-    /// A failure cancels what waits.
+    /// A failed distribution cancels the batch's waiting deliveries.
     #[serde(default)]
     fail_fast: Option<bool>,
-    /// Gets the status of the batch at its end.
+    /// Receives the final status of the batch.
     #[serde(default)]
     callback_url: Option<String>,
     #[serde(default, skip_serializing)]
     pub(crate) idempotency_key: Option<String>,
 }
 
-/// What was accepted.
+/// The ids of an accepted batch and its distributions.
 #[derive(Debug, Clone)]
 pub(crate) struct BatchReceipt {
     pub(crate) id: String,
     pub(crate) distributions: Vec<String>,
-    /// False for a repetition.
+    /// False if the request repeats an earlier one.
     pub(crate) is_new: bool,
 }
 
-/// Says which distribution a refusal is about.
+/// Prefixes the field of a validation error with the distribution's index.
 fn in_distribution(index: usize) -> impl Fn(Refusal) -> Refusal {
     move |refusal| match refusal {
         Refusal::Invalid { field, issue } => Refusal::invalid(format!("distributions[{index}].{field}"), issue),
@@ -87,7 +87,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Tells bodies apart that have the same idempotency key.
+    /// The hash of the body. It detects an idempotency key that is reused with another body.
     pub(crate) fn hash(&self) -> String {
         hash_of(self)
     }
@@ -103,7 +103,7 @@ impl Batch {
         now: i64,
     ) -> Result<BatchReceipt, Refusal> {
         let key = self.options.idempotency_key.as_deref();
-        // The id finds it after a commit whose answer was lost.
+        // Matching by id lets a retry find the batch after a commit whose answer was lost.
         let known = tx.query(
             "SELECT id, body_hash FROM distribution_batches WHERE owner = $1 AND (id = $2 OR idempotency_key = $3)",
             &[owner.into(), id.into(), key.into()],
@@ -151,7 +151,7 @@ impl Batch {
             }
             distributions.push(accepted.id);
         }
-        // Only now is the batch complete.
+        // Distributions without receivers end here, once the whole batch is stored.
         for id in ended {
             distribution::update(tx, vault, &id, now)?;
         }

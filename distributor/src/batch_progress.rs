@@ -1,4 +1,4 @@
-//! A batch that was accepted: which distribution is next, and how far it is.
+//! The progress of an accepted batch: starts its next distribution and reports its status.
 
 use jobs::{DbError, Transaction};
 use requests::Refusal;
@@ -13,13 +13,13 @@ use crate::vault::Vault;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Place<'a> {
     pub(crate) id: &'a str,
-    /// The distribution waits until the batch comes to it.
+    /// The distribution is held until the earlier ones in the batch have ended.
     pub(crate) is_sequential: bool,
 }
 
-/// Continues a batch at its beginning, and after one of its distributions has ended.
+/// Advances a batch. Called when it is submitted, and whenever one of its distributions ends.
 pub(crate) fn advance(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<(), Refusal> {
-    // Two distributions that end at once must see each other.
+    // Locks the batch's row, so that two distributions that end concurrently see each other.
     let batch = tx.query(
         "UPDATE distribution_batches SET id = id
          WHERE id = $1 AND callback_told = 0 AND (is_sequential = 1 OR fails_fast = 1 OR callback_url IS NOT NULL)
@@ -62,7 +62,7 @@ fn has_failed(tx: &mut dyn Transaction, id: &str) -> Result<bool, DbError> {
     Ok(!tx.query(failed, &[id.into()])?.is_empty())
 }
 
-/// Those that have never ended, in the order of the request. A replay does not count.
+/// The distributions that have never ended, in request order. A replay does not reopen one.
 fn open_distributions(tx: &mut dyn Transaction, id: &str) -> Result<Vec<String>, DbError> {
     let open = "SELECT id FROM distribution_jobs WHERE batch_id = $1 AND callback_told = 0 ORDER BY id";
     tx.query(open, &[id.into()])?.iter().map(|row| row.get(0)).collect()

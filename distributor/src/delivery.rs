@@ -1,4 +1,4 @@
-//! One attempt to deliver, and what its answer means.
+//! Runs delivery attempts, health checks and report jobs, and records their results.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -24,17 +24,17 @@ use crate::reporting::{self, DueReports, Source};
 use crate::vault::Vault;
 use crate::webhook;
 
-/// How often one delivery finds out whether its destination's maintenance is over. The API does not wait for that.
+/// How often one delivery checks whether its destination's maintenance is over. An update through the API resumes it at once.
 const MAINTENANCE_PAUSE: Duration = Duration::from_mins(1);
 /// Pause after an error of the database.
 const DATABASE_PAUSE_MS: i64 = 5_000;
 /// Characters of an answer that are kept.
 const KEPT_CHARACTERS: usize = 1_000;
 
-/// Numbers by result.
+/// Attempt counters, labelled by result.
 type Results = Family<[(&'static str, &'static str); 1], Counter>;
 
-/// Delivers.
+/// The job handler for deliveries, health checks and reports.
 #[derive(Debug)]
 pub(crate) struct Deliverer {
     db: Database,
@@ -45,9 +45,9 @@ pub(crate) struct Deliverer {
     attempts: Results,
 }
 
-/// What the database says about a delivery.
+/// The result of loading a delivery from the database.
 enum Lookup {
-    /// With the number of failures that are repeated.
+    /// The message to send, and its `max_retries`.
     Message(Box<Message>, Option<i64>),
     /// Nothing is sent now.
     Nothing(Outcome),
@@ -59,11 +59,11 @@ pub(crate) struct Attempt {
     outcome: Outcome,
     /// None if nothing was sent.
     sent: Option<Exchange>,
-    /// The receiver says that it will never take anything again.
+    /// The receiver answered 410 Gone, which deactivates its destination.
     is_gone: bool,
 }
 
-/// What a job gave.
+/// The result of one run of a job.
 #[derive(Debug)]
 pub(crate) enum JobResult {
     Delivery(Attempt),
@@ -92,7 +92,7 @@ impl Deliverer {
     ) -> Self {
         let attempts: Results = metrics.register("attempts", "Attempts to deliver, by result", Family::default());
         for result in ["delivered", "repeated", "failed"] {
-            // A counter that begins at 0 shows its first increase.
+            // Start each counter at 0, so that monitoring sees its first increase.
             drop(attempts.get_or_create(&[("result", result)]));
         }
         Self {
@@ -168,7 +168,7 @@ impl Deliverer {
     }
 }
 
-/// What an answer means for the delivery.
+/// Maps a reply or send error to the job's outcome.
 fn outcome_of(result: &Result<Reply, SendError>, retries: Option<i64>) -> Outcome {
     let reply = match result {
         Ok(reply) if reply.status.is_success() => return Outcome::Done,
@@ -191,7 +191,7 @@ fn outcome_of(result: &Result<Reply, SendError>, retries: Option<i64>) -> Outcom
     let error = format!("the receiver answered {}", reply.status);
     match reply.status.as_u16() {
         410 => Outcome::Dead { error },
-        // 502 and 504 come from proxies whose program is stopped.
+        // Proxies answer 502 and 504 while their upstream is down.
         429 | 502 | 503 | 504 => Outcome::Unavailable {
             error,
             retry_after: retry_after(&reply.headers),
@@ -238,7 +238,7 @@ fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<L
             };
             match destination.status {
                 DestinationStatus::Inactive => return dead("the destination is inactive"),
-                // The lane pauses, so the other deliveries are not even looked at.
+                // This pauses the lane, so the destination's other deliveries are not loaded.
                 DestinationStatus::Maintenance => {
                     return Ok(Lookup::Nothing(Outcome::Unavailable {
                         error: "the destination is in maintenance".to_owned(),
@@ -342,7 +342,7 @@ impl Handler for Deliverer {
     }
 }
 
-/// Whether the destination of a delivery is in maintenance. Nobody changes that until the commit.
+/// Whether a delivery's destination is in maintenance. Locks the destination's row until the commit.
 fn is_in_maintenance(tx: &mut dyn Transaction, job: &Job) -> Result<bool, DbError> {
     let status = tx.query(
         "UPDATE destinations SET id = id WHERE id = (SELECT destination_id FROM distribution_deliveries WHERE id = $1)
@@ -392,7 +392,7 @@ fn note_use(
         )?;
     }
     if is_gone {
-        // What waits for it fails now and not one by one.
+        // Resume the lane, so that its waiting deliveries fail now instead of one per pause.
         resume(tx, destination, now)?;
         tx.execute(
             "UPDATE destinations SET status = 'inactive' WHERE id = $1",

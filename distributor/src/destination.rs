@@ -1,4 +1,4 @@
-//! Destinations: who receives.
+//! Destinations: registered receivers.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ use crate::channels::{Access, Channels, Configuration, Protocol};
 use crate::health::{self, HealthCheck};
 use crate::vault::Vault;
 
-/// After a change of the secret, the old one signs for this long too.
+/// How long the old secrets still sign after a rotation.
 const OLD_SECRET_MS: i64 = 24 * 3_600_000;
 /// Most secrets that sign at the same time.
 const SECRETS_MAX: usize = 5;
-/// Longest text among them, and longest URL.
+/// Maximum length of a description or URL, in characters.
 pub(crate) const TEXT_MAX: usize = 2_048;
-/// Headers that describe our own message.
+/// Headers that the distributor sets itself. Users cannot override them.
 const OWN_HEADERS: [&str; 5] = [
     "host",
     "content-length",
@@ -36,7 +36,7 @@ const OWN_HEADERS: [&str; 5] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum DestinationStatus {
-    /// It receives.
+    /// It receives deliveries.
     Active,
     /// Its deliveries fail at once.
     Inactive,
@@ -57,7 +57,7 @@ pub(crate) struct ConfigurationChange {
     access: Access,
 }
 
-/// How the body differs from the usual one.
+/// Renames fields in the body that the receiver gets.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub(crate) struct TransformConfig {
     #[serde(default)]
@@ -112,7 +112,7 @@ const COLUMNS: &str = "id, name, description, status, configuration, field_mappi
                        old_secret_until, created_at, last_used, usage_count, health_check, is_healthy, checked_at";
 
 impl Configuration {
-    /// Checks the fields. `field` is where they stand in the request.
+    /// Validates the fields. `field` is the prefix of their names in errors.
     pub(crate) fn check(&self, field: &str, channels: &Channels) -> Result<(), Refusal> {
         let refuse = |name: &str, issue: String| Err(Refusal::invalid(format!("{field}{name}"), issue));
         if !is_short(&self.endpoint, TEXT_MAX) {
@@ -149,7 +149,7 @@ pub(crate) fn server_of(url: &str) -> String {
 }
 
 impl Registration {
-    /// Refuses to send stored secrets to another address. They may have come from somebody with more rights.
+    /// Refuses a new endpoint that would inherit the stored credentials. A user with more rights may have supplied them.
     pub(crate) fn check_move(&self, old: &Configuration) -> Result<(), Refusal> {
         let is_moved = |change: &&ConfigurationChange| change.endpoint.as_ref().is_some_and(|new| *new != old.endpoint);
         let Some(change) = self.configuration.as_ref().filter(is_moved) else {
@@ -230,7 +230,7 @@ impl Registration {
         self.applied_to(blank, channels, now)
     }
 
-    /// The destination with the fields that are here.
+    /// Overlays `old` with the fields that are set here.
     pub(crate) fn applied_to(self, old: Destination, channels: &Channels, now: i64) -> Result<Destination, Refusal> {
         self.check(channels)?;
         let hears = !old.configuration.events.is_empty();
@@ -264,7 +264,7 @@ impl Registration {
                 .map_or(old.field_mapping, |transform| transform.field_mapping),
             health_check: self.health_check.unwrap_or(old.health_check),
             tags: self.tags.unwrap_or(old.tags),
-            // It hears of nothing that happened before.
+            // A destination that starts or resumes listening gets no earlier events.
             created_at: if returns || begins { now } else { old.created_at },
             ..old
         })
@@ -302,9 +302,9 @@ impl Destination {
         [self.secret.clone()].into_iter().chain(old).collect()
     }
 
-    /// The same with a new secret.
+    /// Replaces the secret. The old ones still sign for a while.
     pub(crate) fn rotated(self, secret: String, now: i64) -> Self {
-        // A caller who got no answer rotates again, and the receiver still has the first secret.
+        // Keep several old secrets: a caller who got no answer rotates again while the receiver still has the first one.
         let old = self.secrets(now);
         Self {
             old_secrets: Some(old[..old.len().min(SECRETS_MAX - 1)].join(" ")),
@@ -314,7 +314,7 @@ impl Destination {
         }
     }
 
-    /// Stores it, new or changed. `action` is what the audit log calls it.
+    /// Inserts or updates the destination. `action` goes into the audit log.
     ///
     /// # Errors
     /// [`Refusal::Conflict`] if another destination has the name.
@@ -409,7 +409,7 @@ pub(crate) fn find(tx: &mut dyn Transaction, vault: &Vault, id: &str) -> Result<
 /// # Errors
 /// [`Refusal::NotFound`]
 pub(crate) fn owned(tx: &mut dyn Transaction, vault: &Vault, owner: &str, id: &str) -> Result<Destination, Refusal> {
-    // Nobody else may change it until the commit.
+    // Locks the row until the commit.
     let found = tx.execute(
         "UPDATE destinations SET id = id WHERE id = $1 AND owner = $2",
         &[id.into(), owner.into()],

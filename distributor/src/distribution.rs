@@ -1,4 +1,4 @@
-//! Distributions: what is sent to one or several receivers. Storing, cancelling and repeating them.
+//! Stores, cancels and replays distributions. A distribution is one payload for one or more receivers.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -22,9 +22,9 @@ use crate::vault::Vault;
 
 /// How long deliveries are tried, unless the caller says otherwise.
 pub(crate) const EXPIRES_AFTER_MS: i64 = 72 * 3_600_000;
-/// Failures that are repeated, unless the caller says otherwise.
+/// The default number of retries after a failure.
 pub(crate) const RETRIES: u32 = 3;
-/// Deliveries that one call replays, so that others do not wait long for the database.
+/// Maximum number of deliveries that one call replays. It keeps the transaction short.
 const REPLAY_MAX: i64 = 1_000;
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -52,7 +52,7 @@ pub(crate) struct NewDistribution<'a> {
     pub(crate) max_retries: Option<u32>,
     /// The sealed URL that gets the final status.
     pub(crate) callback: Option<&'a str>,
-    /// The distribution whose end this one tells.
+    /// For a callback: the distribution or batch whose end it reports.
     pub(crate) callback_of: Option<&'a str>,
     /// The idempotency key and the hash of the body.
     pub(crate) key: Option<(&'a str, &'a str)>,
@@ -71,12 +71,12 @@ pub(crate) struct Receiver {
     pub(crate) name: String,
     /// The sealed configuration if it is not registered.
     pub(crate) target: Option<String>,
-    /// What its deliveries share: the destination, or the server.
+    /// The queue lane of its deliveries: the destination's id, the server or the protocol.
     pub(crate) lane: String,
 }
 
 impl Receiver {
-    /// The destination with this name, if it takes something new. Otherwise says why not.
+    /// Looks up a destination by name. Fails if it is unknown or deprecated.
     pub(crate) fn named(registered: &[Subscriber], name: &str) -> Result<Self, String> {
         match registered.iter().find(|known| known.name == name) {
             None => Err(format!("{name:?} is not registered, and there is no endpoint")),
@@ -127,7 +127,7 @@ impl From<PriorityName> for Priority {
 /// A receiver that is not registered.
 pub(crate) fn unregistered(vault: &Vault, name: &str, configuration: &Configuration) -> Result<Receiver, Refusal> {
     let lane = match configuration.protocol {
-        // One server of the operator's sends them all.
+        // All these messages go through one server, the operator's.
         Protocol::Email | Protocol::Amqp => configuration.protocol.name().to_owned(),
         _ => server_of(&configuration.endpoint),
     };
@@ -144,7 +144,7 @@ pub(crate) fn unregistered(vault: &Vault, name: &str, configuration: &Configurat
 }
 
 impl<'a> NewDistribution<'a> {
-    /// A distribution of the owner's own, as most are.
+    /// A distribution with default options, whose `tenant_id` is its owner.
     pub(crate) fn new(owner: &'a str, data_type: &'a str, payload: &'a str, now: i64) -> Self {
         Self {
             owner,
@@ -231,7 +231,7 @@ impl<'a> NewDistribution<'a> {
     }
 }
 
-/// Brings the status of a distribution in line with its deliveries. Its first end has consequences, see [`Completion`].
+/// Recomputes a distribution's status from its deliveries. Its first end sends notifications (see [`Completion`]) and advances its batch.
 pub(crate) fn refresh(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<(), Refusal> {
     match update(tx, vault, id, now)? {
         Some(batch) => batch_progress::advance(tx, vault, &batch, now),
@@ -239,7 +239,7 @@ pub(crate) fn refresh(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i6
     }
 }
 
-/// The same without the batch, which is returned if it has to go on.
+/// Like [`refresh`], but returns the id of the batch to advance instead of advancing it.
 pub(crate) fn update(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<Option<String>, Refusal> {
     let Some(ended) = compute_status(tx, id, now)? else {
         return Ok(None);
@@ -282,7 +282,7 @@ impl Completion {
     }
 }
 
-/// The receiver of a callback, whose URL is sealed.
+/// The receiver for a sealed callback URL.
 pub(crate) fn sealed_callback(vault: &Vault, url: &str) -> Result<Receiver, Refusal> {
     let url = vault.open_text(url).map_err(DbError::from)?;
     unregistered(vault, "callback", &Configuration::post(url))
@@ -290,7 +290,7 @@ pub(crate) fn sealed_callback(vault: &Vault, url: &str) -> Result<Receiver, Refu
 
 /// Computes the status of a distribution from those of its deliveries.
 fn compute_status(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<Option<Completion>, DbError> {
-    // Two deliveries that end at once must see each other.
+    // Locks the row, so that two deliveries that end concurrently see each other.
     tx.execute(
         "UPDATE distribution_jobs SET status = status WHERE id = $1",
         &[id.into()],
@@ -337,7 +337,7 @@ fn compute_status(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<Option
         is_completed: status == "completed",
     };
     if ended.callback_url.is_none() && ended.subscription_id.is_none() && ended.batch_id.is_none() {
-        // Its end has no consequences.
+        // There is no callback, subscription or batch to notify.
         return Ok(None);
     }
     tx.execute(
@@ -383,7 +383,7 @@ fn deliveries(tx: &mut dyn Transaction, owner: &str, id: &str) -> Result<Vec<(St
         .collect::<Result<_, DbError>>()?)
 }
 
-/// Cancels the deliveries that wait. One that is under way may arrive, and goes on. Returns how many there were.
+/// Cancels the waiting deliveries and returns their number. Attempts in flight continue, because they may arrive.
 pub(crate) fn cancel(tx: &mut dyn Transaction, vault: &Vault, owner: &str, id: &str, now: i64) -> Result<u64, Refusal> {
     deliveries(tx, owner, id)?;
     let cancelled = cancel_waiting(tx, id, now)?;
@@ -416,7 +416,7 @@ pub(crate) fn cancel_waiting(tx: &mut dyn Transaction, id: &str, now: i64) -> Re
     Ok(cancelled)
 }
 
-/// Begins to send a distribution that waited for others of its batch. Its time begins now.
+/// Releases a distribution that was held in a sequential batch. Its timeout starts now.
 pub(crate) fn release(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<(), DbError> {
     let rows = tx.query(
         "SELECT distribution_deliveries.id, expires_at - created_at
@@ -429,8 +429,7 @@ pub(crate) fn release(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<()
     Ok(())
 }
 
-/// Tries the deliveries to a destination again that failed between two times, under their old ids. Returns how many
-/// there were, at most [`REPLAY_MAX`].
+/// Retries a destination's deliveries that failed in a period, under their old ids. Returns their number, at most [`REPLAY_MAX`].
 pub(crate) fn replay_to(
     tx: &mut dyn Transaction,
     vault: &Vault,
@@ -453,7 +452,7 @@ pub(crate) fn replay_to(
     try_again(tx, vault, &failed.collect::<Result<Vec<_>, DbError>>()?, now)
 }
 
-/// Tries failed deliveries again, given with their distributions. Returns how many there were.
+/// Retries failed deliveries, given as (delivery id, distribution id). Returns the number retried.
 fn try_again(tx: &mut dyn Transaction, vault: &Vault, failed: &[(String, String)], now: i64) -> Result<u64, Refusal> {
     let mut replayed = 0;
     for (id, _) in failed {

@@ -1,4 +1,4 @@
-//! An event, and what patterns and expressions see of it.
+//! Events, their values for expressions, and patterns for their names.
 
 use expr::Values;
 use requests::checks::show_time;
@@ -21,7 +21,7 @@ pub(crate) struct Event<'a> {
 }
 
 impl Event<'_> {
-    /// What expressions read. The data is null if it has what only its spelling can hold.
+    /// The values for expressions. `data` is null if `Value` cannot represent the payload.
     pub(crate) fn values(&self) -> Values {
         let data = serde_json::from_str(self.payload).unwrap_or_default();
         values(Some(self.kind), Some(self.at), &data)

@@ -1,4 +1,4 @@
-//! Which events a subscription or a rule is about.
+//! Filters that select the events for a subscription or a rule.
 
 use expr::{Condition, Values};
 use requests::Refusal;
@@ -14,12 +14,12 @@ pub(crate) struct Filters {
     /// Names of events, in which `*` stands for any text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) events: Vec<String>,
-    /// A condition.
+    /// An expression that must be true for the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     when: Option<String>,
 }
 
-/// The same, ready for use.
+/// [`Filters`] with the condition parsed.
 #[derive(Debug, Default)]
 pub(crate) struct Filter {
     events: Vec<String>,
@@ -27,7 +27,7 @@ pub(crate) struct Filter {
 }
 
 impl Filters {
-    /// Reads the condition. `field` is where it stands in the request.
+    /// Validates the filters and parses the condition. `field` is their path in the request.
     pub(crate) fn filter(&self, field: &str) -> Result<Filter, Refusal> {
         check_texts(&format!("{field}.events"), &self.events)?;
         let read = |when: &String| {
@@ -42,12 +42,12 @@ impl Filters {
 }
 
 impl Filter {
-    /// Whether it names events of this kind.
+    /// Whether one of its patterns matches this kind of event.
     pub(crate) fn names(&self, kind: &str) -> bool {
         self.events.iter().any(|pattern| matches(pattern, kind))
     }
 
-    /// Whether it names no events.
+    /// Whether it has no event patterns.
     pub(crate) fn is_open(&self) -> bool {
         self.events.is_empty()
     }

@@ -1,4 +1,4 @@
-//! Health checks: for each destination that wants one, a job that comes again and again.
+//! Health checks: one recurring job for each destination that has a check.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub(crate) const KIND: &str = "check";
 pub(crate) const INTERVAL_SEC: std::ops::RangeInclusive<u32> = 10..=86_400;
 pub(crate) const TIMEOUT_SEC: std::ops::RangeInclusive<u32> = 1..=60;
 
-/// Asks a URL from time to time whether the receiver works: any answer with 2xx says so.
+/// Polls a URL. Any 2xx response means that the receiver is healthy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HealthCheck {
     endpoint: String,
@@ -34,16 +34,16 @@ fn usual_timeout() -> u32 {
     10
 }
 
-/// What a check has found.
+/// The result of a check, and the time of the next one.
 #[derive(Debug)]
 pub(crate) struct CheckResult {
-    /// None if nobody was asked.
+    /// None if no request was sent.
     is_healthy: Option<bool>,
     next_at: i64,
 }
 
 impl CheckResult {
-    /// To be asked at this time.
+    /// No result; the check runs again at `next_at`.
     pub(crate) fn unknown(next_at: i64) -> Self {
         Self {
             is_healthy: None,
@@ -69,7 +69,7 @@ impl HealthCheck {
         Ok(())
     }
 
-    /// Asks once.
+    /// Runs the check once.
     pub(crate) async fn ask(&self, outbound: &Outbound, now: i64) -> CheckResult {
         let request = Request {
             method: Method::GET,
@@ -87,7 +87,7 @@ impl HealthCheck {
     }
 }
 
-/// Begins, changes or ends the checks of a destination.
+/// Schedules, reschedules or removes the check job of a destination.
 pub(crate) fn plan(tx: &mut dyn Transaction, destination: &Destination, now: i64) -> Result<(), DbError> {
     let id = format!("check-{}", destination.id);
     if destination.health_check.is_none() {
@@ -98,7 +98,7 @@ pub(crate) fn plan(tx: &mut dyn Transaction, destination: &Destination, now: i64
         id: &id,
         kind: KIND,
         body: &destination.id,
-        // A pause of the destination does not concern its checks.
+        // Checks have their own lane, so they run while the destination's lane is paused.
         lane: &id,
         priority: Priority::Normal,
         due_at: now,
@@ -131,7 +131,7 @@ pub(crate) fn record(
         &[(&job.body).into(), is_healthy.into(), now.into()],
     )?;
     if was_healthy == Some(0) && is_healthy {
-        // What waits for it need not wait for the end of its pause.
+        // The destination has recovered, so end the pause of its deliveries.
         resume(tx, &job.body, now)?;
     }
     Ok(settled)

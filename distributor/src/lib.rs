@@ -10,11 +10,11 @@
 //! - A destination that does not answer delays only its own deliveries.
 //!
 //! Where to look:
-//! - `api`: what is served; `openapi`: its description
-//! - `destination`: who receives; `audience`: who hears of an `event`; `subscriber`, `rules` and `filter`: what decides about that
+//! - `api`: the HTTP routes; `openapi`: its description
+//! - `destination`: who receives; `audience`: the receivers of an `event`; `subscriber`, `rules` and `filter`: what decides about that
 //! - `submission` and `batch`: what programs ask to send; `distribution`: what is sent; `status` and `batch_progress`: what
 //!   became of it
-//! - `delivery`: one attempt and its result; `channels`: the ways to a receiver; `webhook`: the message; `health`: whether a
+//! - `delivery`: one attempt and its result; `channels`: the protocols; `webhook`: the message; `health`: whether a
 //!   receiver works
 //! - `orders`: events from the orders in the KV; `reporting`: reports, and who gets them when; `stream`: events for those who
 //!   read them live

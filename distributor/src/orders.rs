@@ -35,7 +35,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Orders whose last entry is remembered, so that a change without a new entry costs no transaction.
 const REMEMBERED: NonZeroUsize = NonZeroUsize::new(10_000).unwrap();
 
-/// What is read of an order.
+/// The fields of an order that events need.
 #[derive(Debug, Deserialize)]
 struct Order {
     status: DeliveryStatus,
@@ -43,7 +43,7 @@ struct Order {
     history: Vec<HistoryEntry>,
 }
 
-/// Creates events.
+/// Turns changes of orders into events.
 pub(crate) struct OrderEvents {
     pub(crate) kv: Kv,
     pub(crate) db: Database,
@@ -165,16 +165,16 @@ impl OrderEvents {
             return Ok(());
         }
         let ids: Vec<String> = changed.iter().map(|(id, ..)| id.clone()).collect();
-        // An error means that the service ends.
+        // An error means that the service is shutting down.
         drop(self.room.clone().wait_for(|has_room| *has_room).await);
         let (vault, now) = (Arc::clone(&self.vault), self.clock.now());
         let created = self.db.write(move |tx| create_events(tx, &vault, &changed, now));
         let created = created.await;
         match created {
-            // A report may be due, also without deliveries.
+            // Wake the worker even without new deliveries, because a report may be due.
             Ok(()) => self.wake.notify_one(),
             Err(error) => {
-                // They have to be noted again.
+                // Evict these orders from the cache, so that the retry processes them.
                 ids.iter().for_each(|id| drop(seen.pop(id)));
                 return Err(error);
             }
@@ -185,7 +185,7 @@ impl OrderEvents {
 
 /// Waits until nobody wants events any more.
 async fn nobody(mut subscribed: watch::Receiver<bool>) {
-    // An error means that the service ends.
+    // An error means that the service is shutting down.
     drop(subscribed.wait_for(|subscribed| !*subscribed).await);
 }
 
@@ -202,13 +202,13 @@ fn forget(tx: &mut dyn Transaction, key: &str) -> Result<(), DbError> {
     Ok(())
 }
 
-/// Whether anybody wants events of orders. Otherwise the KV is left alone.
+/// Tracks whether anybody wants order events. If nobody does, the KV is not watched.
 #[derive(Debug)]
 pub(crate) struct Interest {
     db: Database,
     clock: Clock,
     is_there: watch::Sender<bool>,
-    /// Of two changes at the same time, the later look is the right one.
+    /// Serialises `look`, so that an older result cannot overwrite a newer one.
     turn: Mutex<()>,
 }
 
@@ -226,7 +226,7 @@ impl Interest {
         self.is_there.subscribe()
     }
 
-    /// Looks who is subscribed. If other distributors may register somebody, it counts as if there were one.
+    /// Checks for subscribers. A shared database always counts as having some, because another distributor may register one.
     pub(crate) async fn look(&self) -> Result<(), DbError> {
         let _turn = self.turn.lock().await;
         let now = self.clock.now();
@@ -242,19 +242,19 @@ impl Interest {
     }
 }
 
-/// A key before those of all orders since then: ids are UUIDv7 and begin with the time.
+/// A lower bound for the keys of orders created since `unix_ms`. Ids are UUIDv7, which begin with the time.
 pub(crate) fn key_of_time(unix_ms: i64) -> String {
     let digits = format!("{:012x}", unix_ms.max(0));
     let (high, low) = digits.split_at(8);
     keys::delivery(&format!("{high}-{low}"))
 }
 
-/// What tells entries of one order apart.
+/// Identifies an entry within an order's history.
 fn name_of(entry: &HistoryEntry) -> String {
     format!("{} {} {:?}", entry.at, entry.status.name(), entry.leg)
 }
 
-/// The name of the event that an entry is.
+/// The event type of a history entry.
 pub(crate) fn event_of(entry: &HistoryEntry) -> &'static str {
     match (entry.status, entry.leg) {
         (DeliveryStatus::Pending, _) => "delivery_pending",
@@ -275,7 +275,7 @@ fn create_events(
 ) -> Result<(), DbError> {
     let mut audiences = HashMap::new();
     for (id, order, record) in orders {
-        // This also keeps other distributors from the order until the commit.
+        // The upsert also locks the order's row against other distributors until the commit.
         let noted = tx.query(
             "INSERT INTO orders_followed VALUES ($1, '', -1, 1)
              ON CONFLICT (order_id) DO UPDATE SET order_id = excluded.order_id RETURNING last_entry, last_at",
@@ -305,8 +305,7 @@ fn create_events(
     Ok(())
 }
 
-/// The entries after the last one that was noted. Old entries are dropped from long histories; if that one was, its time
-/// tells.
+/// The entries after the last processed one. Long histories drop old entries; if that one is gone, its time is used instead.
 fn new_entries<'a>(history: &'a [HistoryEntry], last_entry: &str, last_at: i64) -> &'a [HistoryEntry] {
     let first = match history.iter().rposition(|entry| name_of(entry) == last_entry) {
         Some(last) => last + 1,

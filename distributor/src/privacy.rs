@@ -1,4 +1,4 @@
-//! What is stored about a person: to be handed over, or deleted.
+//! Exports and erases the data stored about a person.
 //!
 //! A submission names the person in `metadata.data_subject`.
 
@@ -14,7 +14,7 @@ use crate::vault::Vault;
 
 /// Distributions that one transaction deletes.
 pub(crate) const BATCH: usize = 1_000;
-/// Distributions that one call hands over, and bytes after which it hands over no more.
+/// An export page ends after this many distributions, or once it exceeds this many bytes.
 const PAGE: usize = 1_000;
 const PAGE_BYTES: usize = 16 * 1024 * 1024;
 
@@ -22,7 +22,7 @@ const PAGE_BYTES: usize = 16 * 1024 * 1024;
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Person {
     data_subject: String,
-    /// For the next part of an export: the last distribution of the one before.
+    /// The cursor of an export: the last distribution id of the previous page.
     after: Option<String>,
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn check(field: &str, name: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// A part of what was sent about a person, oldest first.
+/// One page of the distributions about a person, oldest first.
 pub(crate) fn export(tx: &mut dyn Transaction, owner: &str, person: &Person) -> Result<Value, Refusal> {
     check("data_subject", &person.data_subject)?;
     let after = person.after.as_deref().unwrap_or_default();
@@ -65,7 +65,7 @@ pub(crate) fn export(tx: &mut dyn Transaction, owner: &str, person: &Person) -> 
             "distribution_id": id,
             "data_type": row.get::<String>(1)?,
             "submitted_at": time(row, 2)?,
-            // What only its spelling can hold is handed over as text.
+            // A payload that `Value` cannot represent is exported as a string.
             "payload": payload.map(|payload| serde_json::from_str(&payload).unwrap_or(Value::String(payload))),
         }));
         last = Some(id);
@@ -95,7 +95,7 @@ pub(crate) fn erase(
             &[(&id).into()],
         )?;
         for delivery in &deliveries {
-            // One that is under way cannot record an answer any more.
+            // Deleting the job also keeps an attempt in flight from recording its response.
             queue::delete(tx, &delivery.get::<String>(0)?)?;
         }
         tx.execute(

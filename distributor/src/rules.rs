@@ -1,4 +1,4 @@
-//! Rules: what else happens to what is published.
+//! Rules that drop, route, prioritise or transform published events.
 //!
 //! They apply to events of orders, and to submissions that name no destinations. The rule with the highest priority runs
 //! first. Where several rules set the same thing, the first one counts.
@@ -51,10 +51,10 @@ fn yes() -> bool {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Actions {
-    /// Nobody gets it.
+    /// Discards the event.
     #[serde(default)]
     drop: bool,
-    /// They get it too.
+    /// Additional destinations, by name.
     #[serde(default)]
     destinations: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,13 +64,13 @@ struct Actions {
     template: Option<Value>,
 }
 
-/// A rule that is ready for use.
+/// A rule with its filter and template parsed.
 #[derive(Debug)]
 pub(crate) struct Ready {
     rule: Rule,
     filter: Filter,
     template: Option<expr::Template>,
-    /// It decides about nothing that happened before.
+    /// The rule does not apply to earlier events.
     created_at: i64,
 }
 
@@ -138,7 +138,7 @@ impl Rule {
         self.clone().ready(0).map(drop)
     }
 
-    /// Stores it: a new one, or one that takes the place of that with the same name.
+    /// Inserts a new rule, or replaces the one with the same name.
     pub(crate) fn store(&self, is_new: bool, tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<(), Refusal> {
         self.check(&destinations(tx, owner)?)?;
         let known = tx.query(
@@ -153,7 +153,7 @@ impl Rule {
             }
         }
         match (is_new, changed_at.is_some()) {
-            // The answer to this very transaction was lost.
+            // This is a retry after a commit whose answer was lost.
             (true, true) if changed_at == Some(now) => return Ok(()),
             (true, true) => return Err(Refusal::Conflict(format!("there is a rule {:?} already", self.name))),
             (false, false) => return Err(Refusal::NotFound(format!("no rule {:?}", self.name))),
@@ -234,12 +234,12 @@ pub(crate) fn decide(rules: &[Ready], event: &Event<'_>, registered: &[Subscribe
     decision
 }
 
-/// The rules of `owner`, the first one first.
+/// The rules of `owner`, highest priority first.
 pub(crate) fn all(tx: &mut dyn Transaction, owner: &str) -> Result<Vec<Rule>, DbError> {
     Ok(read(tx, owner, "")?.into_iter().map(|(rule, _)| rule).collect())
 }
 
-/// Those that are in use.
+/// The enabled rules of `owner`, highest priority first.
 pub(crate) fn in_use(tx: &mut dyn Transaction, owner: &str) -> Result<Vec<Ready>, DbError> {
     let rules = read(tx, owner, "AND is_enabled = 1")?;
     Ok(rules

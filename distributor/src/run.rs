@@ -32,7 +32,7 @@ use crate::vault::Vault;
 
 /// Largest body: a payload, with room for the rest.
 const BODY_MAX_BYTES: usize = PAYLOAD_MAX + 64 * 1024;
-/// After this long without a look for jobs the distributor is not ready.
+/// The distributor is not ready if the worker has not polled for jobs for this long.
 const JOBS_MAX_SILENCE: Duration = Duration::from_mins(2);
 /// For loops that the distributor can work without. `/ready` still shows their failures.
 const NEVER: Duration = Duration::MAX;
@@ -82,7 +82,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     access.start(&tasks);
     let clock = Clock::system();
     let wake = Arc::new(Notify::new());
-    // Both are positive, and a file of more bytes does not exist.
+    // The setting is positive, and no file is larger than the value at which the cast saturates.
     #[expect(clippy::cast_possible_truncation, reason = "it stops at the largest number")]
     let keep_max_bytes = (config.keep_max_gb * 1e9) as i64;
     let (has_room, room) = watch::channel(true);

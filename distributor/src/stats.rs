@@ -1,4 +1,4 @@
-//! `GET /distribution/stats`: how much was sent, and how it went.
+//! `GET /distribution/stats`: counts, success rates and times, by type and by destination.
 
 use jobs::db::Row;
 use jobs::{DbError, Transaction};

@@ -1,4 +1,4 @@
-//! What became of distributions, as the API shows it.
+//! The status of distributions and their attempts, as the API shows it.
 
 use jobs::db::{Row, Value as Column};
 use jobs::{DbError, Transaction};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 pub(crate) const LIMIT_MAX: i64 = 1_000;
 /// Rows of a list, unless the caller says otherwise.
 pub(crate) const LIMIT_DEFAULT: i64 = 100;
-/// What a distribution can be.
+/// The statuses of a distribution.
 pub(crate) const STATUSES: [&str; 5] = ["pending", "processing", "completed", "failed", "cancelled"];
 
 /// The query of `GET /distribution/list`.
@@ -27,7 +27,7 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    /// How many rows to show, and after how many.
+    /// The validated limit and offset.
     pub(crate) fn limits(&self) -> Result<(i64, i64), Refusal> {
         let (limit, offset) = (self.limit.unwrap_or(LIMIT_DEFAULT), self.offset.unwrap_or(0));
         if !(1..=LIMIT_MAX).contains(&limit) {
@@ -39,7 +39,7 @@ impl Filter {
         Ok((limit, offset))
     }
 
-    /// From when on and until when, Unix milliseconds.
+    /// The start and end of the period, Unix milliseconds.
     pub(crate) fn period(&self) -> Result<(i64, i64), Refusal> {
         let from = self
             .from_date
@@ -50,7 +50,7 @@ impl Filter {
     }
 }
 
-/// A whole percentage of `all`; nothing is 100 % of nothing.
+/// `part` as a whole percentage of `all`; 100 if `all` is 0.
 pub(crate) fn percentage(part: i64, all: i64) -> i64 {
     if all == 0 { 100 } else { 100 * part / all }
 }

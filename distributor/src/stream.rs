@@ -1,4 +1,4 @@
-//! Events for those who read them as a stream. They are kept for a day.
+//! Event streams for live readers. Events are kept for a day.
 //!
 //! An event gets its number after it was committed, and one writer at a time gives numbers. So a reader that has seen a
 //! number has missed none before it, in whatever order the transactions ended.
@@ -17,26 +17,25 @@ use uuid::Uuid;
 
 use crate::event::{Event, matches};
 
-/// The feed of those who name no subscription.
+/// The feed of all events, for readers that name no subscription.
 pub(crate) const EVERYTHING: &str = "";
 /// Events are kept for this long, and collected for this long after the last reader has gone.
 pub(crate) const KEPT_MS: i64 = 24 * 3_600_000;
-/// While somebody reads, this is extended so often.
+/// How often a reader extends the collection period.
 const RENEWED_EVERY_MS: i64 = KEPT_MS / 24;
 /// Most readers at the same time.
 const READERS_MAX: usize = 100;
 /// How often new events are looked for while somebody reads.
 const EVERY: Duration = Duration::from_millis(100);
-/// Events that get their numbers at a time.
+/// Maximum number of events that one transaction numbers.
 const NUMBERED_MAX: i64 = 1_000;
-/// Events that a reader takes at a time, and bytes after which it takes no more.
+/// A reader's page ends after this many events, or once it reaches this many bytes.
 const PAGE: i64 = 100;
 const PAGE_BYTES: i64 = 256 * 1024;
 /// The type of the first event after a gap.
 const GAP: &str = "stream_gap";
 
-/// Adds an event to a feed: everything, or a subscription's own. `routing` has the channels of a
-/// report, and who gets it.
+/// Adds an event to [`EVERYTHING`] or to a subscription's feed. `routing` lists subscribers with their channels.
 pub(crate) fn add(
     tx: &mut dyn Transaction,
     owner: &str,
@@ -70,14 +69,14 @@ pub(crate) fn add(
     Ok(())
 }
 
-/// Since when everything is collected, if somebody reads it or did so within the last day.
+/// When the feed of all events was opened. None if nobody has read it for a day.
 pub(crate) fn open_since(tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<Option<i64>, DbError> {
     let open = "SELECT opened_at FROM streams WHERE owner = $1 AND open_until > $2";
     let open = tx.query(open, &[owner.into(), now.into()])?;
     open.first().map(|row| row.get(0)).transpose()
 }
 
-/// Begins or continues to collect everything.
+/// Opens the feed of all events, or extends its collection period.
 fn keep_open(tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<(), DbError> {
     tx.execute(
         "INSERT INTO streams (owner, opened_at, open_until, begins_after)
@@ -92,7 +91,7 @@ fn keep_open(tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<(), DbEr
 
 /// Numbers some new events. Returns the newest number, and whether there may be more without one.
 fn number(tx: &mut dyn Transaction) -> Result<(i64, bool), DbError> {
-    // Others wait here until the commit.
+    // Locks the head until the commit, so that one writer at a time assigns numbers.
     let head = tx.query("UPDATE stream_head SET position = position RETURNING position", &[])?;
     let head: i64 = head.first().map_or(Ok(0), |row| row.get(0))?;
     let numbered = tx.query(
@@ -102,7 +101,7 @@ fn number(tx: &mut dyn Transaction) -> Result<(i64, bool), DbError> {
          WHERE stream_events.id = new.id RETURNING stream_events.position",
         &[head.into(), NUMBERED_MAX.into()],
     )?;
-    // Some may have been deleted meanwhile, so they are not counted.
+    // Use the highest number and not the row count, because some events may have been deleted meanwhile.
     let mut newest = head;
     for row in &numbered {
         newest = newest.max(row.get(0)?);
@@ -120,7 +119,7 @@ pub(crate) fn sweep(tx: &mut dyn Transaction, before: i64, max: i64) -> Result<u
         &limits,
     )?;
     if unread > 0 {
-        // A reader that comes back later notices the gap.
+        // Skip their numbers, so that a reader that reconnects notices the gap.
         tx.execute(
             "UPDATE stream_head SET position = position + $1",
             &[unread.cast_signed().into()],
@@ -161,7 +160,7 @@ impl NumberedEvent {
 }
 
 fn message(number: i64, at: i64, kind: &str, payload: &str, routing: &str) -> String {
-    // Strings in JSON have no line breaks of their own.
+    // JSON strings cannot contain raw line breaks, so this changes only whitespace.
     let payload = payload.replace(['\n', '\r'], " ");
     let (kind, at) = (json!(kind), show_time(at));
     format!(
@@ -234,7 +233,7 @@ impl Streams {
         Ok(())
     }
 
-    /// The first number before which nothing is missing. None: nothing is kept.
+    /// The lowest number from which the feed is complete. None if no events are kept.
     async fn oldest(&self, owner: &str, feed: &str) -> Result<Option<i64>, DbError> {
         let (owner, is_everything) = (owner.to_owned(), feed == EVERYTHING);
         let rows = self.db.read::<_, DbError>(move |tx| {
@@ -298,7 +297,7 @@ impl Streams {
     }
 }
 
-/// One who reads a feed.
+/// A client's cursor in a feed.
 #[derive(Debug)]
 pub(crate) struct Reader {
     streams: Arc<Streams>,
@@ -314,7 +313,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// The next event. None when the distributor stops, or its database fails; the reader comes back then.
+    /// The next event. None on shutdown or a database error; the client then reconnects.
     pub(crate) async fn next(&mut self) -> Option<NumberedEvent> {
         loop {
             if let Some(event) = self.waiting.pop_front() {
@@ -337,7 +336,7 @@ impl Reader {
         }
     }
 
-    /// Keeps everything from being deleted before the reader comes back. To be called from time to time.
+    /// Keeps the feed of all events open, so that the client can resume later. Call it periodically.
     pub(crate) async fn stay(&mut self, now: i64) {
         if self.feed == EVERYTHING && now - self.kept_open_at > RENEWED_EVERY_MS {
             let owner = self.owner.clone();

@@ -20,7 +20,7 @@ use crate::privacy;
 use crate::subscriber::Subscriber;
 use crate::vault::Vault;
 
-/// Longest time that a caller may ask for.
+/// The maximum `timeout_seconds`.
 pub(crate) const TIMEOUT_MAX_SEC: u32 = 30 * 24 * 3_600;
 pub(crate) const RETRIES_MAX: u32 = 100;
 pub(crate) const DESTINATIONS_MAX: usize = 100;
@@ -77,13 +77,13 @@ struct Target {
     headers: BTreeMap<String, String>,
 }
 
-/// What was accepted.
+/// The result of an accepted submission.
 #[derive(Debug, Clone)]
 pub(crate) struct Receipt {
     pub(crate) id: String,
     pub(crate) destinations: i64,
     pub(crate) callback_registered: bool,
-    /// False for a repetition.
+    /// False if the request repeats an earlier one.
     pub(crate) is_new: bool,
 }
 
@@ -160,13 +160,12 @@ impl Submission {
         self.destinations.is_empty()
     }
 
-    /// Tells bodies apart that have the same idempotency key.
+    /// The hash of the body. It detects an idempotency key that is reused with another body.
     pub(crate) fn hash(&self) -> String {
         hash_of(self)
     }
 
-    /// Stores the distribution, once per idempotency key. `hash` is that of [`Self::hash`], which takes too long for a
-    /// transaction.
+    /// Stores the distribution, once per idempotency key. `hash` comes from [`Self::hash`], which is too slow to run in a transaction.
     pub(crate) fn submit(
         &self,
         hash: &str,

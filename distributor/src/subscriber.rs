@@ -1,4 +1,4 @@
-//! Destinations, as far as routing needs them.
+//! The fields of destinations that routing needs.
 
 use jobs::db::Row;
 use jobs::{DbError, Transaction};
@@ -13,7 +13,7 @@ pub(crate) struct Subscriber {
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) status: DestinationStatus,
-    /// It hears of nothing that happened before.
+    /// The destination gets no earlier events.
     pub(crate) created_at: i64,
     /// Names of events, in which `*` stands for any text.
     events: Vec<String>,

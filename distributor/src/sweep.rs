@@ -1,4 +1,4 @@
-//! Deletes what is old, and earlier if the database file has become too large.
+//! Deletes expired rows, and deletes rows early if the database file is too large.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use crate::orders::Interest;
 use crate::stream;
 
 const EVERY: Duration = Duration::from_mins(1);
-/// While the database is full, an ended distribution makes room soon.
+/// A full database is swept more often, so that an ended distribution frees space soon.
 const EVERY_WHEN_FULL: Duration = Duration::from_secs(2);
 const DAY_MS: i64 = 24 * 3_600_000;
 /// Ended distributions are kept for this long.
 const DISTRIBUTIONS_MS: i64 = 90 * DAY_MS;
-/// So are attempts.
+/// Attempts are kept for this long.
 const ATTEMPTS_MS: i64 = 30 * DAY_MS;
-/// So is the audit log: seven years.
+/// The audit log is kept for seven years.
 const AUDIT_MS: i64 = 7 * 366 * DAY_MS;
 /// Rows of ended orders are kept until they are 26 hours older than the newest step. Orders are read again for 25 hours,
 /// so none is read after its row is gone.
@@ -32,14 +32,14 @@ pub(crate) struct Sweeper {
     pub(crate) db: Database,
     pub(crate) clock: Clock,
     pub(crate) interest: Arc<Interest>,
-    /// Bytes of the database file from which on ended distributions go early.
+    /// Above this database size, ended distributions are deleted early.
     pub(crate) keep_max_bytes: i64,
     pub(crate) figures: Figures,
     /// Whether there is room for new distributions.
     pub(crate) has_room: watch::Sender<bool>,
 }
 
-/// What one batch has found.
+/// The result of one sweep transaction.
 #[derive(Debug, PartialEq, Eq)]
 struct Swept {
     /// There may be more to delete.
@@ -68,7 +68,7 @@ impl Sweeper {
             if let Err(error) = self.figures.update(&self.db, now, keep_max_bytes).await {
                 beat.failed(error);
             }
-            // Nobody may have read a stream for a day.
+            // The last open stream may have expired, so that orders need no longer be followed.
             if let Err(error) = self.interest.look().await {
                 beat.failed(error);
             }

@@ -2,7 +2,7 @@
 
 use jobs::db::Migrations;
 
-/// All steps. A released step never changes.
+/// All migrations. A released migration never changes.
 pub(crate) const TABLES: Migrations = Migrations(&[jobs::queue::TABLES, FIRST, SECOND, THIRD, FOURTH]);
 
 /// - `destinations`: receivers. `configuration` and the secrets are sealed by the vault.
@@ -123,7 +123,7 @@ const SECOND: &str = "
 ";
 
 /// - `report_subscriptions`: who gets which report when; `body` is sealed. The job of a schedule has the same id.
-///   `is_listening`: it gets what programs submit.
+///   `is_listening`: it reacts to events.
 const THIRD: &str = "
     CREATE TABLE report_subscriptions (
         id TEXT PRIMARY KEY,
@@ -142,7 +142,7 @@ const THIRD: &str = "
 /// - `stream_events`: what streams read. `feed` is a subscription's id, or empty for everything; `position` is null until an
 ///   event has its number, and `stream_head` has the newest one.
 /// - `streams`: since when and until when everything is collected for an owner, and the newest number when that began.
-/// - `distribution_rules`: what else happens to what is published.
+/// - `distribution_rules`: the rules for published events.
 /// - `data_subject`: the person that a payload is about.
 /// - `follows_orders`: the subscription hears of steps of orders. `triggered_at`: the last event that asked for a report.
 const FOURTH: &str = "

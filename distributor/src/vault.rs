@@ -19,7 +19,7 @@ pub(crate) struct Vault {
     random: SystemRandom,
 }
 
-/// A text that cannot be opened: it was sealed with another key, or is damaged.
+/// Decryption failed: the text was sealed with another key, or is damaged.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error("a stored secret cannot be read: SECRETS_KEY_FILE has another key than the one it was stored with")]
 pub(crate) struct WrongKey;
@@ -31,10 +31,10 @@ impl From<WrongKey> for DbError {
 }
 
 impl Vault {
-    /// Reads the key, or creates it with the file.
+    /// Reads the key file, and creates it if it is missing.
     ///
     /// # Errors
-    /// The file cannot be read or written, or has something else.
+    /// The file cannot be read or written, or does not contain a key.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let random = SystemRandom::new();
         let text = match std::fs::read_to_string(path) {
@@ -67,7 +67,7 @@ impl Vault {
         Ok(BASE64_STANDARD.encode([&nonce[..], &sealed].concat()))
     }
 
-    /// Opens what [`seal`](Self::seal) gave.
+    /// Decrypts the output of [`seal`](Self::seal).
     pub(crate) fn open_text(&self, sealed: &str) -> Result<String, WrongKey> {
         let mut bytes = BASE64_STANDARD.decode(sealed).map_err(|_| WrongKey)?;
         let (nonce, sealed) = bytes.split_at_mut_checked(NONCE_LEN).ok_or(WrongKey)?;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use requests::checks::show_time;
 use serde_json::{Map, Value, json};
 
-/// The body. `payload` is JSON and keeps its spelling, unless fields are renamed.
+/// Builds the body. The JSON in `payload` is copied verbatim unless fields are renamed.
 ///
 /// # Errors
-/// Fields are to be renamed, and the payload has what only its spelling can hold, such as a number of 400 digits.
+/// Fields are to be renamed, and `Value` cannot represent the payload, such as a number of 400 digits.
 pub(crate) fn body(
     data_type: &str,
     at_ms: i64,

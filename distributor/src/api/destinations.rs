@@ -47,7 +47,7 @@ fn health_status(destination: &Destination) -> &'static str {
     }
 }
 
-/// The only answer with the secret, but for that of `rotate-secret`.
+/// The response of `register` and `rotate-secret`. No other response contains the secret.
 fn with_secret(destination: &Destination) -> Value {
     json!({
         "destination_id": destination.id,
@@ -151,7 +151,7 @@ pub(super) struct Period {
     to: Option<String>,
 }
 
-/// Tries again what failed in a period, such as an outage of the receiver.
+/// Retries the deliveries that failed in a period, such as an outage of the receiver.
 pub(super) async fn replay(
     State(app): State<Arc<App>>,
     principal: Principal,

@@ -31,7 +31,7 @@ pub(super) async fn submit(
 ) -> Result<Response, ApiError> {
     app.need_room()?;
     take_key(&headers, &mut submission.options.idempotency_key)?;
-    // If the database does not answer, the transaction runs again, and has to find what it did before.
+    // The transaction is retried if the commit's answer is lost. The key lets the retry find the first result.
     let key = &mut submission.options.idempotency_key;
     key.get_or_insert_with(|| Uuid::now_v7().to_string());
     submission.check(&app.channels)?;
@@ -200,7 +200,7 @@ pub(super) async fn stats(State(app): State<Arc<App>>, principal: Principal, Que
         .map(Json)
 }
 
-/// Hands over what is stored about a person.
+/// Exports the data stored about a person.
 pub(super) async fn export(State(app): State<Arc<App>>, principal: Principal, Json(person): Json<Person>) -> Answer {
     app.store
         .read(move |tx| privacy::export(tx, &principal.tenant, &person))

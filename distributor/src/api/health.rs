@@ -13,15 +13,15 @@ use tokio::time::timeout;
 
 use super::App;
 
-/// How long the database may take to count. Monitors give up after a few seconds.
+/// Timeout for the query that counts jobs. Monitors give up after a few seconds.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether it can do its work.
+/// Whether the distributor is ready.
 pub(super) async fn ready(State(app): State<Arc<App>>, principal: Principal) -> Response {
     readiness(app.tasks.clone(), principal).await
 }
 
-/// The same, and how much work there is.
+/// Readiness, plus the numbers of waiting jobs and paused receivers.
 pub(super) async fn detailed(State(app): State<Arc<App>>) -> Response {
     let readiness = app.tasks.readiness();
     let now = app.clock.now();

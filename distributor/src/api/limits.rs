@@ -18,10 +18,10 @@ const LIMIT: Limit = Limit {
     rate_per_sec: 1_000.0 / 60.0,
     burst: 200.0,
 };
-/// Tenants whose requests are counted. One that was forgotten starts again.
+/// Maximum number of tracked tenants. An evicted tenant starts again with a full bucket.
 const TENANTS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).unwrap();
 
-/// The requests of each tenant.
+/// The token bucket of each tenant.
 #[derive(Debug)]
 pub(crate) struct Tenants(Mutex<LruCache<String, Bucket>>);
 
@@ -32,8 +32,7 @@ impl Default for Tenants {
 }
 
 impl Tenants {
-    /// Counts a request. Returns after how many seconds it may come, if it comes too early. The tenant of an open
-    /// installation has no limit.
+    /// Counts a request, or returns the seconds to wait if it is over the limit. The default tenant has no limit.
     fn count(&self, tenant: &str, now: Instant) -> Result<(), u64> {
         if tenant == DEFAULT_TENANT {
             return Ok(());

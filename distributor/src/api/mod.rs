@@ -1,4 +1,4 @@
-//! What is served, below `/api/v1`.
+//! The HTTP routes, most of them below `/api/v1`.
 
 mod destinations;
 mod distributions;
@@ -88,7 +88,7 @@ pub(crate) fn routes(metrics: Metrics) -> Routes<Arc<App>> {
         .get("/reporting/stream", Right::ReadOwn, stream::stream)
         .layered(|router| router.layer(from_fn_with_state(Arc::default(), limits::limit)))
         .get("/metrics", Right::Metrics, move || rendered(metrics.clone()));
-    // lb forwards what is below /api/v1. Platforms ask the program itself.
+    // Served under both paths: lb forwards only /api/v1, and platforms probe the program directly.
     let both = Routes::new()
         .get("/health/live", Right::Public, service::http::health)
         .get("/health/ready", Right::Public, health::ready)

@@ -28,9 +28,9 @@ use crate::stream::{EVERYTHING, NumberedEvent, Reader};
 
 /// The header with which browsers continue a stream.
 const LAST_EVENT_ID: &str = "last-event-id";
-/// A sign of life after this long without events. Proxies close silent connections after a minute.
+/// A keep-alive is sent after this long without events. Proxies close idle connections after a minute.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// Most that a client of a WebSocket may say at a time.
+/// Maximum size of a message from a WebSocket client.
 const SAID_MAX_BYTES: usize = 4 * 1024;
 /// What a server adds to a WebSocket's key before it hashes it (RFC 6455, section 1.3).
 const WEBSOCKET_GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -72,7 +72,7 @@ pub(super) async fn stream(
 }
 
 async fn enter(app: &App, owner: &str, selection: Selection, headers: &HeaderMap) -> Result<Reader, ApiError> {
-    // A client that comes back repeats its URL, so the header is newer than the query.
+    // A client that reconnects repeats its URL, so the header is newer than the query.
     let last = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
     let after = last.or(selection.after.as_deref()).filter(|id| !id.is_empty());
     let read = |id: &str| {
@@ -107,7 +107,7 @@ async fn enter(app: &App, owner: &str, selection: Selection, headers: &HeaderMap
     entered.ok_or_else(|| ApiError::unavailable("too many clients read streams already").retry_after_sec(10))
 }
 
-/// The answer to a WebSocket's key. None if the client wants Server-Sent Events.
+/// The value of `Sec-WebSocket-Accept`. None if the client wants Server-Sent Events.
 fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
     let has = |name: HeaderName, word: &str| {
         let values = headers
@@ -134,7 +134,7 @@ fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
     }
 }
 
-/// Waits for the next event. None: there was none for a while.
+/// Waits for the next event. `None`: a keep-alive is due. `Some(None)`: the stream has ended.
 async fn next(reader: &mut Reader, clock: &Clock) -> Option<Option<NumberedEvent>> {
     reader.stay(clock.now()).await;
     timeout(SILENCE_MAX, reader.next()).await.ok()
@@ -142,7 +142,7 @@ async fn next(reader: &mut Reader, clock: &Clock) -> Option<Option<NumberedEvent
 
 /// Server-Sent Events.
 fn events(reader: Reader, clock: Clock) -> Response {
-    // A client that is cut off before the first event comes back with this number.
+    // A client that is cut off before the first event resumes from this id.
     let first = Bytes::from(format!("id: {}\nretry: 1000\n\n", reader.at));
     let frames = futures_util::stream::unfold((reader, clock), |(mut reader, clock)| async {
         let frame = match next(&mut reader, &clock).await {
@@ -157,7 +157,7 @@ fn events(reader: Reader, clock: Clock) -> Response {
     event_stream(futures_util::stream::once(async { first }).chain(frames))
 }
 
-/// A WebSocket, over which only we speak.
+/// Sends events over a WebSocket.
 async fn talk(socket: Box<dyn Socket>, sent: Bytes, mut reader: Reader, clock: Clock) {
     let limits = WebSocketConfig::default()
         .max_message_size(Some(SAID_MAX_BYTES))
@@ -171,7 +171,7 @@ async fn talk(socket: Box<dyn Socket>, sent: Bytes, mut reader: Reader, clock: C
                 Some(None) => break,
                 None => Message::Ping(Bytes::new()),
             },
-            // What they say is ignored. Reading answers their pings, and tells when they have gone.
+            // Client messages are ignored. Reading answers pings and detects a disconnect.
             said = theirs.next() => match said {
                 Some(Ok(message)) if !message.is_close() => continue,
                 _ => break,
@@ -181,6 +181,6 @@ async fn talk(socket: Box<dyn Socket>, sent: Bytes, mut reader: Reader, clock: C
             return;
         }
     }
-    // They may have gone already.
+    // The client may have disconnected already.
     drop(ours.close().await);
 }

@@ -26,8 +26,8 @@ impl Broker {
         Ok(Self(rabbit))
     }
 
-    /// Publishes a message. It has arrived when the broker has stored it in a queue. Until then it counts as an outage:
-    /// the receiver may still declare its queue.
+    /// Publishes a message. It is delivered once the broker has stored it in a queue. A failure counts as an outage, because the
+    /// receiver may still declare its queue.
     pub(super) async fn send(&self, message: &Message) -> Result<Reply, SendError> {
         let (exchange, routing_key) = parts(&message.configuration.endpoint);
         let letter = Letter {
@@ -51,7 +51,7 @@ fn parts(endpoint: &str) -> (&str, &str) {
     endpoint.split_once('/').unwrap_or(("", endpoint))
 }
 
-/// Checks such an address. Returns what is wrong.
+/// Validates an AMQP endpoint.
 pub(super) fn check(endpoint: &str) -> Result<(), String> {
     let (exchange, routing_key) = parts(endpoint);
     if endpoint.contains("://") || routing_key.is_empty() || exchange.len() > 255 || routing_key.len() > 255 {

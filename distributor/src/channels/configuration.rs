@@ -41,15 +41,15 @@ impl Protocol {
     }
 }
 
-/// What an e-mail has besides its text.
+/// The format that an e-mail carries in addition to plain text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub(crate) enum Format {
-    /// Nothing.
+    /// Plain text only.
     Text,
-    /// A table to look at.
+    /// An HTML table.
     Html,
-    /// A table for spreadsheets.
+    /// A CSV attachment.
     Csv,
 }
 
@@ -121,9 +121,9 @@ impl Access {
         self.password.is_some() || self.private_key.is_some()
     }
 
-    /// The same with the fields that are here.
+    /// Overlays `old` with the fields that are set here.
     pub(crate) fn applied_to(self, old: Self) -> Self {
-        // A new login takes the place of the old one, of whatever kind.
+        // A new password or private key replaces both old ones.
         let (old_password, old_key) = if self.has_login() {
             (None, None)
         } else {

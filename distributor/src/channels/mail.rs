@@ -16,10 +16,10 @@ use super::{Format, Message as Parcel, done, readable};
 
 /// How long connecting may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long all of it may take.
+/// Timeout for sending one message, including the connection.
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The mail server, and in whose name mail is sent. Clones share the connections.
+/// The mail server and the sender's address. Clones share the connections.
 #[derive(Debug, Clone)]
 pub(crate) struct Mailer {
     server: AsyncSmtpTransport<Tokio1Executor>,
@@ -42,8 +42,7 @@ impl Mailer {
         Ok(Self { server, from })
     }
 
-    /// Sends a message, given as receivers of webhooks get it. Repetitions have the same `Message-ID`, so that mail programs
-    /// show one.
+    /// Sends a webhook body as an e-mail. Retries have the same `Message-ID`, so mail clients show only one copy.
     ///
     /// # Errors
     /// See [`SendError`].
@@ -92,11 +91,11 @@ pub(super) fn check(address: &str) -> Result<(), String> {
     }
 }
 
-/// What an error means for the message.
+/// Classifies an SMTP error as permanent or as an outage.
 fn explain(error: &Error) -> SendError {
     let text = format!("the mail server: {error}");
     match error.status() {
-        // 55x: the message or its receiver is refused for good. Other refusals, such as a wrong password, are the operator's to mend.
+        // 55x rejects the message or recipient permanently. The operator can fix other errors, such as a wrong password.
         Some(code) if error.is_permanent() && code.category == Category::MailSystem => SendError::Unusable(text),
         _ => SendError::NoConnection(text),
     }

@@ -1,4 +1,4 @@
-//! The ways to a receiver.
+//! The protocols over which messages are sent.
 //!
 //! - `rest`: signed requests; `mail`: e-mail; `amqp`: RabbitMQ; `s3` and `sftp`: files
 //! - `configuration`: which of them a receiver uses; `readable`: messages for people
@@ -26,19 +26,19 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A message on its way to one receiver.
 #[derive(Debug)]
 pub(crate) struct Message {
-    /// The same for each attempt. Receivers recognise repetitions by it.
+    /// The same for every attempt, so that receivers can detect duplicates.
     pub(crate) id: String,
     /// The type that receivers see.
     pub(crate) kind: String,
     /// JSON
     pub(crate) body: String,
     pub(crate) configuration: Configuration,
-    /// They sign it.
+    /// The secrets that sign the message.
     pub(crate) secrets: Vec<String>,
 }
 
 impl Message {
-    /// A name for a file: the type without what is special in paths, and the id.
+    /// The file name: the type, with special characters replaced, and the id.
     fn file_name(&self) -> String {
         let plain = |letter: char| {
             if letter.is_ascii_alphanumeric() || letter == '_' {
@@ -52,7 +52,7 @@ impl Message {
     }
 }
 
-/// What this distributor sends with.
+/// The clients for outgoing messages.
 #[derive(Debug, Clone)]
 pub(crate) struct Channels {
     pub(crate) http: Outbound,
@@ -107,7 +107,7 @@ impl Channels {
     }
 }
 
-/// The answer of a receiver that does not speak HTTP.
+/// Builds a successful reply for a protocol other than HTTP.
 fn done(status: StatusCode, text: &str, took: Duration) -> Reply {
     Reply {
         status,

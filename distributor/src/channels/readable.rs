@@ -1,4 +1,4 @@
-//! Messages for people: a line per value.
+//! Human-readable formats of a message, with one line per value.
 
 use csv::WriterBuilder;
 use serde_json::{Value, json};
@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 /// Longest text of a message in Slack, in characters.
 const SLACK_MAX: usize = 10_000;
 
-/// A value of a message: where it stands, and what it is.
+/// The path of a value in a message, and the value as text.
 type Line = (String, String);
 
-/// The values of a message, given as receivers of webhooks get it.
+/// Flattens a webhook body into lines.
 fn lines(message: &str) -> Vec<Line> {
     let mut lines = Vec::new();
     let Ok(mut message) = serde_json::from_str::<Value>(message) else {
-        // It has what only its spelling can hold, such as half a character.
+        // `Value` cannot represent some JSON, such as a lone surrogate. Show the raw text then.
         return vec![("message".to_owned(), message.to_owned())];
     };
     for name in ["type", "timestamp"] {
@@ -79,12 +79,12 @@ pub(super) fn slack(message: &str) -> String {
     json!({ "text": escaped(&shortened) + end, "mrkdwn": false }).to_string()
 }
 
-/// Keeps text from being markup, in HTML and in Slack.
+/// Escapes markup characters for HTML and Slack.
 fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// Spreadsheets take a text for a formula if it begins like one, unless an apostrophe comes first.
+/// Prevents CSV injection: puts an apostrophe before text that a spreadsheet would read as a formula.
 fn no_formula(text: String) -> String {
     const SIGNS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
     if text.parse::<f64>().is_ok() {

@@ -33,7 +33,7 @@ fn headers(message: &Message, body: &str, sent_at_sec: i64) -> HeaderMap {
         (signature::TIMESTAMP, &timestamp),
         (signature::SIGNATURE, &signature),
     ] {
-        // All three are ASCII.
+        // All three values are ASCII, so the conversion cannot fail.
         if let Ok(value) = HeaderValue::try_from(value)
             && !value.is_empty()
         {

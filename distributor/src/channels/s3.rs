@@ -1,4 +1,4 @@
-//! Objects in a bucket of S3, or of a store that speaks its language.
+//! Objects in a bucket of S3 or an S3-compatible store.
 
 use std::time::Duration;
 
@@ -35,9 +35,9 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Se
     http.send(request).await
 }
 
-/// The bucket and the folder in `https://SERVER/BUCKET/FOLDER`. Otherwise says what is wrong.
+/// Parses the bucket and the folder from `https://SERVER/BUCKET/FOLDER`.
 pub(super) fn bucket(configuration: &Configuration) -> Result<(Bucket, String), String> {
-    // The endpoint may have a password.
+    // The error omits the endpoint, which may contain a password.
     let expected = || "expected https://SERVER/BUCKET/FOLDER".to_owned();
     let access = &configuration.access;
     if access.access_key.is_none() || access.secret_key.is_none() {

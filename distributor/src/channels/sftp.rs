@@ -30,7 +30,7 @@ impl Handler for PinnedHostKey {
     }
 }
 
-/// Where a file goes, and who writes it.
+/// The server, folder and login for an upload.
 pub(super) struct Target {
     host: String,
     port: u16,
@@ -46,9 +46,9 @@ enum Login {
 }
 
 impl Target {
-    /// Reads `sftp://USER@SERVER/FOLDER` and the server's key. Otherwise says what is wrong.
+    /// Parses `sftp://USER@SERVER/FOLDER`, the host key and the login.
     pub(super) fn new(configuration: &Configuration) -> Result<Self, String> {
-        // The endpoint may have a password.
+        // The error omits the endpoint, which may contain a password.
         let expected = || "expected sftp://USER@SERVER/FOLDER, with the password in its own field".to_owned();
         let url = Url::parse(&configuration.endpoint).map_err(|_| expected())?;
         let host = url.host_str().unwrap_or_default().to_owned();
@@ -87,14 +87,14 @@ impl Target {
         })
     }
 
-    /// Checks the server's address, if it is written as a number.
+    /// Checks the host against the outbound rules, if it is an IP address.
     pub(super) fn check(&self, http: &Outbound) -> Result<(), String> {
         let checked = http.check(&format!("https://{}:{}", self.host, self.port));
         checked.map_err(|error| error.to_string())
     }
 }
 
-/// Writes a message as a file. It has its name only when it is complete.
+/// Uploads a message under a temporary name, and renames the file when it is complete.
 pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, SendError> {
     let begun = Instant::now();
     match timeout(ATTEMPT_TIMEOUT, write(http, message)).await {
@@ -124,7 +124,7 @@ async fn write(http: &Outbound, message: &Message) -> Result<String, SendError> 
         Login::Password(password) => session.authenticate_password(&target.user, password).await,
     };
     if !matches!(login.map_err(|error| broken(&error))?, AuthResult::Success) {
-        // The operator of the server may still mend it.
+        // This counts as an outage, because the server's operator may still fix the login.
         return Err(SendError::NoConnection(format!(
             "the server refuses the login of {:?}",
             target.user

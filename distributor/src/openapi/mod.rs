@@ -1,4 +1,4 @@
-//! What the distributor's API is, for programs: `/openapi.json` (OpenAPI 3.1).
+//! The OpenAPI 3.1 description of the distributor, served at `/openapi.json`.
 //!
 //! The document is `docs/distributor-openapi.json`. A test makes it from the constants that the code uses and compares the
 //! two. `UPDATE_GOLDEN=1 cargo test -p distributor openapi` writes the file again.

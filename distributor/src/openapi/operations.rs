@@ -1,4 +1,4 @@
-//! What can be asked for, and what comes back.
+//! The operations of the OpenAPI document.
 
 use requests::checks::KEY_MAX;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::channels::Protocol;
 use crate::stats::{HOURS_DEFAULT, HOURS_MAX};
 use crate::status::{LIMIT_DEFAULT, LIMIT_MAX, STATUSES};
 
-/// The calls below `/api/v1`, and those for operators, which are there a second time without it.
+/// All paths. Those for operators appear both with and without `/api/v1`.
 pub(super) fn paths() -> Value {
     let mut paths = json!({
         "/health": {"get": Operation::new("getHealth", SERVICE_TAG, "Whether the process answers")
@@ -199,7 +199,7 @@ fn list_destinations() -> Value {
         .done(&[])
 }
 
-/// A call about the thing whose id is in the path.
+/// An operation with an `id` path parameter.
 fn about_one(id: &str, tag: &str, summary: &str) -> Operation {
     let schema = json!({"type": "string", "minLength": 1});
     let example = "01a1fcdb-cf0a-747f-8ff7-325d53dafb5d";
@@ -240,7 +240,7 @@ pub(super) fn date() -> Value {
         "pattern": r"^[2-9][0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])(T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z)?$"})
 }
 
-/// The same, or null.
+/// Makes a schema nullable.
 pub(super) fn or_null(schema: Value) -> Value {
     let either = [schema, json!({"type": "null"})];
     json!({"anyOf": either})

@@ -1,4 +1,4 @@
-//! Shapes of bodies.
+//! The schemas of request and response bodies.
 
 use requests::checks::{ITEMS_MAX, KEY_MAX, NAME_MAX};
 use serde_json::{Value, json};

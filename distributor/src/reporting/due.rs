@@ -18,24 +18,24 @@ use crate::vault::Vault;
 
 /// The kind of these jobs. Their body is the subscription's own id.
 pub(crate) const KIND: &str = "report";
-/// What happened may be stored a little later, so each period ends this long before now.
+/// Events may be stored a little late, so each period ends this long before now.
 const SETTLED_MS: i64 = 5_000;
 /// After an event, its report is made as soon as the period contains the event.
 const TRIGGER_DELAY_MS: i64 = SETTLED_MS + 1_000;
-/// Between two reports that events ask for.
+/// Minimum time between two triggered reports.
 const TRIGGER_PAUSE_MS: i64 = 10 * 60_000;
-/// How often the objectives are looked at, and the orders of which time count.
+/// How often the objectives are checked, and the period that each check covers.
 const ALERT_EVERY_MS: i64 = 5 * 60_000;
 const ALERT_PERIOD_MS: i64 = 3_600_000;
-/// After an alert.
+/// The pause after an alert was sent.
 const ALERT_PAUSE_MS: i64 = 3_600_000;
 /// Pause after an error of the KV or the database.
 const RETRY_PAUSE_MS: i64 = 30_000;
 
-/// What became of reports that were due.
+/// The result of generating a subscription's due reports.
 #[derive(Debug)]
 pub(crate) enum DueReports {
-    /// They are made, about the time until then. Those that say nothing are not sent.
+    /// The subscription, its reports and the end of their period. Empty reports are not sent.
     Made(Box<StoredSubscription>, Vec<(ReportType, Value)>, i64),
     /// The KV or the database does not answer.
     Waits,
@@ -54,7 +54,7 @@ pub(super) fn job(id: &str, at: i64) -> NewJob<'_> {
     }
 }
 
-/// When the first reports of a new or changed subscription are due. None: an event decides, or somebody who asks.
+/// When the first reports of a new or changed subscription are due. None if it is paused or waits for an event or a request.
 pub(super) fn first(subscription: &Subscription, now: i64) -> Result<Option<i64>, Refusal> {
     if subscription.is_paused() {
         return Ok(None);
@@ -66,7 +66,7 @@ pub(super) fn first(subscription: &Subscription, now: i64) -> Result<Option<i64>
     })
 }
 
-/// Notes that an event asks for a report. There is one soon, or after the pause since the last one.
+/// Records a triggering event. The report follows shortly, or when the pause since the last one ends.
 pub(super) fn trigger(id: &str, tx: &mut dyn Transaction, now: i64) -> Result<(), DbError> {
     tx.execute(
         "UPDATE report_subscriptions SET triggered_at = $2 WHERE id = $1",
@@ -82,13 +82,13 @@ impl StoredSubscription {
         let end = now - SETTLED_MS;
         match self.subscription.kind() {
             SubscriptionType::RealTime => end - ALERT_PERIOD_MS..end,
-            // After a quiet time, what happened a day before the event is enough.
+            // After a quiet period, the report covers at most the last day.
             SubscriptionType::Triggered => self.told_until.max(end - DAY_MS)..self.told_until.max(end),
             _ => self.told_until..self.told_until.max(end),
         }
     }
 
-    /// Makes one report because somebody asks for it.
+    /// Generates one report on demand.
     pub(crate) async fn report(&self, source: &Source, kind: ReportType, period: Range<i64>) -> Result<Value, Refusal> {
         if self.subscription.is_paused() {
             return Err(Refusal::Conflict("the subscription is paused".to_owned()));
@@ -137,7 +137,7 @@ impl StoredSubscription {
             SubscriptionType::RealTime if self.subscription.own_reports().is_empty() => None,
             SubscriptionType::RealTime if has_sent => Some(now + ALERT_PAUSE_MS),
             SubscriptionType::RealTime => Some(now + ALERT_EVERY_MS),
-            // The job stays for the pause, and events in it do not begin another one.
+            // The job stays queued during the pause, so that new events do not schedule another one.
             SubscriptionType::Triggered if has_sent => Some(now + TRIGGER_PAUSE_MS),
             SubscriptionType::Triggered if self.triggered_at > until => Some(now + TRIGGER_DELAY_MS),
             SubscriptionType::Triggered | SubscriptionType::OnDemand => None,
@@ -159,7 +159,7 @@ pub(crate) fn record(
         Some(DueReports::Waits) => return settle(tx, job, &Outcome::Later(now + RETRY_PAUSE_MS), now),
         Some(DueReports::Made(stored, reports, until)) => (stored, reports, *until),
     };
-    // An event may have asked for the next report meanwhile.
+    // Lock the row and read it again: an event may have triggered the next report meanwhile.
     tx.execute(
         "UPDATE report_subscriptions SET told_until = $2 WHERE id = $1",
         &[(&made.id).into(), until.into()],

@@ -1,4 +1,4 @@
-//! What a report says. It is computed from the orders in the KV, or from the audit log.
+//! Computes the content of reports from the orders in the KV, or from the audit log.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -76,7 +76,7 @@ impl ReportType {
     }
 }
 
-/// Whether a report is worth sending although nobody asked for it.
+/// Whether an automatic report is worth sending. Empty alerts and empty event lists are not.
 pub(super) fn says_something(kind: ReportType, report: &Value) -> bool {
     match kind {
         ReportType::Alert => report["missed"].as_array().is_some_and(|missed| !missed.is_empty()),
@@ -92,14 +92,14 @@ pub(crate) struct Source {
     pub(crate) db: Database,
     /// The objectives for orders.
     pub(crate) objectives: Arc<Spec>,
-    /// Places for those who read orders. At seven in the morning many reports may be due.
+    /// Limits concurrent reports, because many may be due at the same time of day.
     pub(crate) readers: Arc<Semaphore>,
 }
 
 /// Reports that are made at the same time.
 pub(crate) const READERS: usize = 2;
 
-/// What is read of a drone.
+/// The fields of a drone that reports use.
 #[derive(Debug, Deserialize)]
 struct Drone {
     id: String,
@@ -135,7 +135,7 @@ impl Source {
             self.count(&mut tally, owner, period.start - look_back_ms..period.end)
                 .await?;
         }
-        // The fleet is not the business of other tenants.
+        // Only the default tenant may see the fleet.
         let drones = if owner == DEFAULT_TENANT && has(&[ReportType::Performance, ReportType::Risk]) {
             let drones = self.kv.scan_all::<Drone>(DRONE_PREFIX, DRONES_MAX).await?;
             drones.into_good().map(|item| item.value).collect()

@@ -1,11 +1,11 @@
-//! Times that come again: a cron pattern in a time zone.
+//! Recurring times: a cron pattern in a time zone.
 
 use croner::Cron;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use requests::Refusal;
 
-/// A pattern such as `0 7 * * *`, and the zone whose clocks it means.
+/// A pattern such as `0 7 * * *`, and its time zone.
 #[derive(Debug, Clone)]
 pub(super) struct Schedule {
     cron: Cron,

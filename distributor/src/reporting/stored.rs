@@ -32,18 +32,18 @@ pub(crate) struct StoredSubscription {
     pub(super) subscription: Subscription,
     /// End of the period that the last report covered, Unix milliseconds.
     pub(super) told_until: i64,
-    /// The last event that asked for a report.
+    /// The time of the last triggering event, Unix milliseconds.
     pub(super) triggered_at: i64,
-    /// Since when it hears of events.
+    /// When it began to listen. It gets no earlier events.
     created_at: i64,
 }
 
 const COLUMNS: &str = "id, owner, body, told_until, triggered_at, created_at";
-/// The event of a report that has arrived.
+/// The type of the event that is published when a report has been delivered.
 const DISTRIBUTED: &str = "report_distributed";
 
 impl Subscription {
-    /// Stores it, in the place of an earlier one with the same `subscription_id`. True if it is new.
+    /// Stores the subscription, replacing one with the same `subscription_id`. Returns true if it is new.
     pub(crate) fn store(
         &self,
         tx: &mut dyn Transaction,
@@ -81,7 +81,7 @@ impl Subscription {
         audit::note(tx, owner, "subscribe", ("subscription", &id), &details, now)?;
         match due::first(self, now)? {
             Some(at) => queue::enqueue_again(tx, &due::job(&id, at))?,
-            // What has been triggered is still sent, and another schedule does not delay it.
+            // Keep the job, so that a triggered report is still sent. Resume it, so that an old schedule does not delay it.
             None if self.follows_orders() => queue::resume(tx, &id, now)?,
             None => drop(queue::delete(tx, &id)?),
         }
@@ -133,7 +133,7 @@ impl StoredSubscription {
         vault: &Vault,
         now: i64,
     ) -> Result<String, Refusal> {
-        // After a commit whose answer was lost it is there already.
+        // A retry after a commit whose answer was lost finds the report here.
         let known = tx.query(
             "SELECT id FROM distribution_jobs WHERE owner = $1 AND idempotency_key = $2",
             &[(&self.owner).into(), key.into()],
@@ -169,7 +169,7 @@ impl StoredSubscription {
     }
 }
 
-/// A subscription that hears of events at once.
+/// An active real-time or triggered subscription, with its parsed filter.
 #[derive(Debug)]
 pub(crate) struct Listener {
     stored: StoredSubscription,
@@ -181,7 +181,7 @@ impl Listener {
     pub(crate) fn wants<F: FnOnce() -> Values>(&self, event: &Event<'_>, values: &LazyCell<Values, F>) -> bool {
         let subscription = &self.stored.subscription;
         let is_named = match subscription.kind() {
-            // Its own report would ask for the next one.
+            // Otherwise each delivered report would trigger the next one.
             SubscriptionType::Triggered if event.kind == DISTRIBUTED => false,
             SubscriptionType::Triggered => self.filter.is_open() || self.filter.names(event.kind),
             _ => {
@@ -189,11 +189,11 @@ impl Listener {
                 is_report || self.filter.names(event.kind)
             }
         };
-        // It hears of nothing that happened before it was there.
+        // Events from before the subscription are ignored.
         is_named && self.stored.created_at <= event.at && (!self.filter.has_condition() || self.filter.holds(values))
     }
 
-    /// Tells it of an event: begins a report, or returns who gets a message.
+    /// Handles an event: triggers a report, or returns the receivers of the event.
     pub(crate) fn hear(
         &self,
         event: &Event<'_>,
@@ -211,7 +211,7 @@ impl Listener {
     }
 }
 
-/// The subscriptions of `owner` that hear of events at once.
+/// The active real-time and triggered subscriptions of `owner`.
 pub(crate) fn listeners(tx: &mut dyn Transaction, vault: &Vault, owner: &str) -> Result<Vec<Listener>, DbError> {
     let rows = tx.query(
         &format!("SELECT {COLUMNS} FROM report_subscriptions WHERE owner = $1 AND is_listening = 1"),
@@ -225,7 +225,7 @@ pub(crate) fn listeners(tx: &mut dyn Transaction, vault: &Vault, owner: &str) ->
     rows.iter().map(listener).collect()
 }
 
-/// The subscription with this id of its own.
+/// Finds a subscription by its internal id, not by `subscription_id`.
 pub(crate) fn find(tx: &mut dyn Transaction, vault: &Vault, id: &str) -> Result<Option<StoredSubscription>, DbError> {
     let rows = tx.query(
         &format!("SELECT {COLUMNS} FROM report_subscriptions WHERE id = $1"),
@@ -270,7 +270,7 @@ pub(crate) fn of_subscriber(
         .collect()
 }
 
-/// Tells those who want it that a report has arrived. That message is no report, so nothing follows its own arrival.
+/// Publishes `report_distributed` for a delivered report. That message is not a report, so its own delivery publishes nothing.
 pub(crate) fn tell_distributed(
     tx: &mut dyn Transaction,
     vault: &Vault,

@@ -17,14 +17,14 @@ use crate::filter::{Filter, Filters};
 use crate::subscriber::Subscriber;
 use crate::vault::Vault;
 
-/// Stands for the rest of an address in answers.
+/// Replaces the path and query of a URL in responses.
 const MASK: &str = "***";
 
 /// When reports are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub(crate) enum SubscriptionType {
-    /// What programs submit, what orders do, and alerts: at once.
+    /// Submissions, order events and alerts are sent immediately.
     RealTime,
     /// Reports at the times of the schedule.
     Scheduled,
@@ -46,15 +46,15 @@ enum Channel {
     Email,
     ApiWebhook,
     SlackIntegration,
-    /// A destination that knows the server.
+    /// Its address must name a registered destination, which has the server and the login.
     Sftp,
     /// The stream.
     DashboardNotification,
 }
 
-/// What the address of a channel is.
+/// The parsed address of a channel.
 enum Address<'a> {
-    /// For this protocol.
+    /// A URL or e-mail address, with its protocol.
     Direct(Protocol, &'a str),
     /// The name of a registered destination.
     Destination(&'a str),
@@ -95,7 +95,7 @@ fn active() -> Status {
 pub(crate) struct Subscription {
     pub(super) subscription_id: String,
     pub(super) subscriber_id: String,
-    /// Without it, a schedule decides.
+    /// The default is `SCHEDULED` if there is a schedule, otherwise `REAL_TIME`.
     #[serde(default)]
     subscription_type: Option<SubscriptionType>,
     pub(super) report_types: Vec<ReportType>,
@@ -131,7 +131,7 @@ impl Subscription {
         self.filters.filter("filters")
     }
 
-    /// Whether it hears of events at once.
+    /// Whether it reacts to events as they happen.
     pub(super) fn is_listening(&self) -> bool {
         let hears = matches!(self.kind(), SubscriptionType::RealTime | SubscriptionType::Triggered);
         hears && !self.is_paused()
@@ -142,7 +142,7 @@ impl Subscription {
         self.is_listening() && (self.kind() == SubscriptionType::Triggered || !self.filters.events.is_empty())
     }
 
-    /// The reports that are made for it here. The others come from programs.
+    /// The report types that the distributor generates for it. Programs submit the others.
     pub(super) fn own_reports(&self) -> Vec<ReportType> {
         let is_own = |kind: &ReportType| match self.kind() {
             SubscriptionType::RealTime => *kind == ReportType::Alert,
@@ -230,7 +230,7 @@ impl Subscription {
         Ok(())
     }
 
-    /// Where a channel leads to. None: the stream.
+    /// The address of a channel. None for the stream.
     fn address(&self, channel: Channel) -> Result<Option<Address<'_>>, String> {
         let protocol = match channel {
             Channel::Email => Some(Protocol::Email),
@@ -250,7 +250,7 @@ impl Subscription {
         }
     }
 
-    /// The same without what follows the server in URLs, which may be a secret.
+    /// Masks everything after the host and port in URLs, because it may be a secret.
     pub(super) fn masked(mut self) -> Self {
         for address in self.delivery_preferences.notification_settings.values_mut() {
             if address.contains("://") {
@@ -260,7 +260,7 @@ impl Subscription {
         self
     }
 
-    /// Those who get its messages, besides the stream. `registered` are the destinations of its owner.
+    /// The receivers of its messages, apart from the stream. `registered` are the destinations of its owner.
     ///
     /// # Errors
     /// [`Refusal::Invalid`] if a destination is not registered.
@@ -270,7 +270,7 @@ impl Subscription {
         receivers.collect()
     }
 
-    /// The same without destinations that take nothing any more.
+    /// Like [`Self::receivers`], but skips unknown and deprecated destinations.
     pub(super) fn present_receivers(&self, registered: &[Subscriber], vault: &Vault) -> Result<Vec<Receiver>, Refusal> {
         let mut receivers = Vec::new();
         for channel in &self.delivery_preferences.channels {

@@ -63,12 +63,12 @@ pub(super) struct Tally<'a> {
     /// Steps with their times, if they are collected.
     events: Option<Vec<(i64, Value)>>,
     event_count: usize,
-    /// Orders of the period were removed from the KV.
+    /// Whether orders that may belong to the period were removed from the KV.
     lacks_removed: bool,
 }
 
 impl<'a> Tally<'a> {
-    /// Nothing yet. The period is in Unix milliseconds.
+    /// An empty tally. The period is in Unix milliseconds.
     pub(super) fn new(objectives: &Spec, filter: &'a Filter, period: Range<i64>, collects_events: bool) -> Self {
         let mut spec = objectives.clone();
         spec.objectives.retain(|objective| objective.of == Of::Orders);
@@ -102,7 +102,7 @@ impl<'a> Tally<'a> {
         self.seen < ORDERS_MAX
     }
 
-    /// Counts an order, given as its record. A record that is none is left out.
+    /// Counts an order from its JSON record. A record that cannot be parsed is skipped.
     pub(super) fn add(&mut self, record: &str) {
         self.seen += 1;
         let Ok(order) = serde_json::from_str::<Order>(record) else {
@@ -232,7 +232,7 @@ impl<'a> Tally<'a> {
     }
 }
 
-/// Whether the condition holds for a step of an order, as the message that receivers of webhooks get.
+/// Whether the filter's condition holds for the webhook body of an order's step.
 fn meets(filter: &Filter, step: Option<&HistoryEntry>, order: &Value) -> bool {
     let values = || values(step.map(event_of), step.map(|step| millis(step.at)), order);
     !filter.has_condition() || filter.holds(&values())

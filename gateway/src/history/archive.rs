@@ -1,4 +1,4 @@
-//! The table of ended orders in PostgreSQL. The gateway starts and accepts orders while the database is away.
+//! The table of ended orders in PostgreSQL. The gateway starts and accepts orders even while the database is down.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const TABLES: Migrations = Migrations(&["
     CREATE TABLE public.deliveries (id uuid PRIMARY KEY, status text NOT NULL, ended_at timestamptz NOT NULL, record jsonb NOT NULL);
     CREATE INDEX deliveries_ended_at ON public.deliveries (ended_at);
     CREATE TABLE progress (name text PRIMARY KEY, id text NOT NULL)"]);
-/// An order may end a second time after the restore of a backup. Its first end stays.
+/// An order may end a second time after a backup is restored. The earlier end is kept.
 const UPSERT: &str = "
     INSERT INTO public.deliveries AS stored (id, status, ended_at, record)
     SELECT (item->>0)::uuid, item->1->>'status', to_timestamp((item->>2)::float8), item->1
@@ -98,7 +98,7 @@ impl Archive {
             }
             return Err(ApiError::unavailable("the archive of ended orders does not answer").retry_after_sec(1));
         };
-        // The way through `Value` drops the spaces that PostgreSQL adds.
+        // Parsing into `Value` first drops the spaces that PostgreSQL adds.
         let record = text
             .map(|text| serde_json::from_str::<Value>(&text).and_then(serde_json::from_value))
             .transpose();
@@ -163,7 +163,7 @@ impl Archive {
     }
 }
 
-/// PostgreSQL reads other spellings too, but in the KV they are different keys.
+/// Accepts only the canonical form. PostgreSQL parses other forms too, but in the KV they are different keys.
 fn is_uuid(id: &str) -> bool {
     Uuid::try_parse(id).is_ok_and(|uuid| uuid.to_string() == id)
 }

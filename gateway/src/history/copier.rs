@@ -18,7 +18,7 @@ use crate::idempotency::REMEMBER_FOR;
 const COPY_EVERY: Duration = Duration::from_secs(1);
 /// Records are also read again this often, so that a gap never means reading more than two days of them.
 const CATCH_UP_EVERY: Duration = Duration::from_hours(12);
-/// Most bytes of records that wait. Further ones are read from the KV later.
+/// Maximum size of the queued records. Further ones are read from the KV later.
 const WAITING_MAX_BYTES: usize = 16 << 20;
 
 pub(crate) struct Copier {
@@ -108,7 +108,7 @@ impl Copier {
     }
 
     async fn catch_up(&self) -> anyhow::Result<()> {
-        // The repeat of an order whose first request died writes its record under the first id, up to a day later.
+        // If an order's first request died, a retry may write the record under the original id up to a day later.
         let settled = id_at((self.clock)() - REMEMBER_FOR.as_secs_f64());
         let (mut next, mut is_complete) = (Some(self.archive.complete_through().await?), true);
         while let Some(after) = next {

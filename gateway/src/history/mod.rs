@@ -1,4 +1,4 @@
-//! What becomes of ended orders. Without the two settings, nothing.
+//! Archives ended orders and removes them from the KV. Each of the two is off unless its setting is given.
 //!
 //! - `ARCHIVE_URL`: `copier` writes each into a table of PostgreSQL, the `archive`. Requests for an id that the KV lacks look there.
 //! - `KEEP_DELIVERED_HOURS`: `sweeper` removes old ones from the KV, and keeps their counts.

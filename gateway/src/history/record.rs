@@ -1,4 +1,4 @@
-//! An order's record, and the few fields that decide what becomes of it.
+//! An order's record, and the fields that archiving and sweeping need.
 
 use domain::delivery::DeliveryStatus;
 use domain::keys::{self, DELIVERY_PREFIX};
@@ -30,7 +30,7 @@ struct Fields {
 }
 
 impl Record {
-    /// `None` for a value that is no order. It stays where it is.
+    /// `None` for a value that is not an order. Such a value stays in the KV.
     pub(super) fn read(key: &str, text: Box<RawValue>, version: Version) -> Option<Self> {
         let fields: Fields = serde_json::from_str(text.get()).ok()?;
         let end = fields

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-/// An idempotency key names its order for a day. A repeat that found no record would place the order again.
+/// An idempotency key maps to its order for a day. A retry that found no record would place the order again.
 pub(super) const KEEP_HOURS_MIN: f64 = 26.0;
 
 /// Where ended orders go.

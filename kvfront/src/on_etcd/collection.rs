@@ -1,4 +1,4 @@
-//! Gives expired values their tombstones, so that watchers hear of them, and removes old tombstones.
+//! Replaces expired values with tombstones, so that watchers see the expiry, and removes old tombstones.
 //!
 //! etcd's leases could do neither: a value's fence must outlive it, and a removal must fail the swaps that were sent before it.
 
@@ -17,7 +17,7 @@ use crate::front::KeyCommand;
 
 /// Each removal takes three operations, and etcd allows 128 in a transaction by default.
 const PAGE: usize = 40;
-/// Each page makes the creations that are under way swap again, so they need room between two pages.
+/// Each page forces concurrent key creations to retry their swap. The pause lets them finish.
 const PAGE_PAUSE: Duration = Duration::from_millis(20);
 
 impl EtcdEngine {

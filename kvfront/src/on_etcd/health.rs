@@ -1,4 +1,4 @@
-//! How etcd is doing: for `/ready`, `/cluster`, metrics and error messages.
+//! The health of etcd, for `/ready`, `/cluster`, metrics and error messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::clocks::set_back_error;
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// `/ready` turns to 503 when no read has succeeded for this long. An election takes less.
 pub(super) const MAX_SILENCE: Duration = Duration::from_secs(3);
-/// etcd tells its time to the second, and its answer may take another.
+/// etcd reports its time in whole seconds, and the response may take another second.
 const CLOCK_PRECISION_MS: u64 = 1_000;
 const ALARMS: [&str; 2] = ["NOSPACE", "CORRUPT"];
 
@@ -49,7 +49,7 @@ impl EtcdEngine {
     pub(super) async fn keep_checking(self: Arc<Self>, gauges: Gauges, beat: Heartbeat, stop: Shutdown) {
         let check = async {
             loop {
-                // A read proves a quorum, and our right to the keys.
+                // A successful read proves that there is a quorum, and that we may access the keys.
                 let read = self.store.header().await.map_err(|error| error.to_string());
                 match read.and_then(|_| self.check_clock()) {
                     Ok(()) => beat.ok(),
@@ -93,7 +93,7 @@ impl EtcdEngine {
         }
     }
 
-    /// Fails if most members have another time than this machine. Its versions would block keys, and it would end locks early.
+    /// Fails if the local clock was set back or differs from most members. Its versions would block keys, and locks would expire early.
     pub(super) fn check_clock(&self) -> Result<(), String> {
         if let Some(ahead_ms) = self.clocks.ahead_of_wall_ms() {
             return Err(set_back_error(ahead_ms));
@@ -194,7 +194,7 @@ fn name_of(member: &Health) -> &str {
     member.url.rsplit('/').next().unwrap_or_default()
 }
 
-/// A member that is down may not know that an alarm was disarmed.
+/// The alarms of the members that are up. One that is down may not know that an alarm was disarmed.
 fn alarms(members: &[Health]) -> BTreeSet<&str> {
     members
         .iter()

@@ -15,7 +15,7 @@ use crate::cells::{CellError, TOMBSTONE_KEEP_MS};
 use crate::scan::ScanRange;
 
 const FORMAT: u8 = 1;
-/// Greater than every byte of UTF-8, and of its mirror image.
+/// Greater than every byte of UTF-8 text, mirrored or not.
 const LAST: u8 = 0xFF;
 /// Digits of a time, and the slash after them.
 const TIME_BYTES: usize = 21;
@@ -77,7 +77,7 @@ impl Layout {
         let at_ms = match state.value {
             Some(_) => state.expires_at_ms?,
             None if key.is_data() && state.fence > 0 => return None,
-            // The next fence of a lock without a cell is the time, which must have passed the last one.
+            // A lock without a cell takes its next fence from the clock, so keep the tombstone until the clock has passed the last fence.
             None => state
                 .version
                 .time
@@ -105,7 +105,7 @@ impl Layout {
             .collect()
     }
 
-    /// Those entries for a reverse scan.
+    /// The range of reverse-order entries for a reverse scan.
     pub(super) fn all_reversed(&self, range: &ScanRange) -> RangeRequest {
         let last = self.reversed(&Key::data(&range.prefix));
         let after = range

@@ -36,7 +36,7 @@ use crate::metrics::{FrontMetrics, OpKind};
 use crate::turns::Turns;
 use crate::watch::MAX_WATCHERS;
 
-/// A kvfront's use of etcd.
+/// The kvfront engine that stores its data in etcd.
 pub(crate) struct EtcdEngine {
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) slots: Slots,
@@ -52,7 +52,7 @@ pub(crate) struct EtcdEngine {
 }
 
 impl EtcdEngine {
-    /// Starts the background loops. An etcd that is away is no error.
+    /// Starts the background loops. An unreachable etcd is not an error.
     pub(crate) fn start(
         target: Target,
         config: &Config,
@@ -84,7 +84,7 @@ impl EtcdEngine {
         engine
     }
 
-    /// The copies that a write has when it is answered.
+    /// The number of members that have a write when it is acknowledged.
     pub(crate) fn majority(&self) -> usize {
         self.members / 2 + 1
     }
@@ -115,7 +115,7 @@ impl EtcdEngine {
         outcome
     }
 
-    /// Changes of one key take turns. Side by side, all but one of their swaps would fail, again and again.
+    /// Runs changes of one key one at a time. If they ran concurrently, all but one swap would fail in every round.
     async fn in_turn(&self, command: &KeyCommand, deadline: Instant) -> Result<Answer, Failure> {
         let retry = retry_of(command.request, &self.clocks);
         let is_change = command.command != Command::Get;
@@ -123,7 +123,7 @@ impl EtcdEngine {
             reason,
             may_take_effect: is_change && retry.may_be_repetition(),
         };
-        // Each wait leaves the operation time for its own calls. Otherwise all of a long queue would fail.
+        // Limit each wait, so that the operation has time left for its own calls. Otherwise a whole long queue would time out.
         let longest_wait = self.patience / 2;
         let _ = timeout(longest_wait, self.store.cluster.measured()).await;
         self.check_clock().map_err(not_started)?;

@@ -14,11 +14,11 @@ use crate::scan::{ANSWER_MAX_BYTES, Items, PAGE_MARGIN, PARALLEL_READS, ROUNDS_M
 
 /// etcd limits a page by keys and not by bytes. So the first page is small, and its values decide the size of the next.
 const FIRST_PAGE: usize = 128;
-/// So many of the largest values fit into one answer.
+/// This many values of the maximum size fit into one response.
 const SMALL_PAGE: usize = 8;
-/// A page has at most so many times the keys of the one before.
+/// The maximum factor by which the page size grows from one page to the next.
 const GROWTH: usize = 8;
-/// etcd's limit for a whole range.
+/// The `limit` with which etcd returns the whole range.
 const NO_LIMIT: usize = 0;
 
 /// The part of a range that has not been read.

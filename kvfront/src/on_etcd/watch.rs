@@ -18,7 +18,7 @@ use crate::watch::{HEARTBEAT_EVERY, ParsePositionError, event, pipe};
 
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
-/// All changes up to this revision of this cluster were delivered.
+/// A watch cursor: all changes up to this revision of this cluster were delivered.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Position {
     cluster: u64,
@@ -100,7 +100,7 @@ struct Watcher<'a> {
 }
 
 impl Watcher<'_> {
-    /// Follows one member after the other.
+    /// Runs the watch, and reopens it after each error or gap.
     async fn run(&mut self) -> ! {
         let mut gap = None;
         loop {
@@ -130,7 +130,7 @@ impl Watcher<'_> {
     async fn follow(&mut self) -> Result<&'static str, etcd::Error> {
         let store = &self.engine.store;
         let cells = store.layout.cells(&self.range);
-        // A deletion is the put of a tombstone. etcd's own deletes only remove old ones.
+        // A deletion is the put of a tombstone. etcd's own deletes only remove old tombstones.
         let request = WatchCreateRequest {
             key: cells.key,
             range_end: cells.range_end,

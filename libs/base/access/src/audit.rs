@@ -25,15 +25,15 @@ use crate::store::{AUDIT_PREFIX, Store, unavailable};
 use crate::token::new_id;
 
 const WRITE_EVERY: Duration = Duration::from_millis(100);
-/// Entries that may wait. Further ones are counted, and the log says how many.
+/// The queue's capacity. Further entries are dropped, and the log records their number.
 const WAITING_MAX: usize = 20_000;
 /// Most entries of one record. It then stays far below the KV's largest value.
 const RECORD_ENTRIES_MAX: usize = 200;
 /// Longest path or request id in an entry, in characters.
 const TEXT_MAX_CHARS: usize = 200;
-/// Each address gets one entry for a refusal in this time.
+/// Each address gets at most one refusal entry in this interval.
 const REFUSAL_GAP: Duration = Duration::from_secs(60);
-/// Most addresses that get one within that time. Strangers must not fill the queue or the KV.
+/// Maximum number of addresses logged per interval, so that unauthenticated clients cannot fill the queue or the KV.
 const ADDRESSES_MAX: NonZeroUsize = NonZeroUsize::new(200).unwrap();
 /// Records that are read at a time, and the most reads for one answer.
 const PAGE: usize = 50;
@@ -56,11 +56,11 @@ pub(crate) enum Event {
     Dropped,
 }
 
-/// The parts of a request that an entry needs. They are cheap to keep, because most requests get none.
+/// The parts of a request that an entry needs. They must be cheap to keep, because most requests get no entry.
 #[derive(Debug, Default)]
 pub(crate) struct Call {
     method: Method,
-    /// A copy: the request's own would keep the connection from reusing its buffer.
+    /// A copy, because a reference to the request's URI would keep the connection from reusing its buffer.
     path: String,
     request_id: Option<HeaderValue>,
     from: Option<IpAddr>,
@@ -149,7 +149,7 @@ impl AuditLog {
         }
     }
 
-    /// Never waits.
+    /// Queues an entry without blocking. If the queue is full, the entry is dropped and counted.
     pub(crate) fn add(&self, entry: Entry) {
         let mut queue = self.queue();
         if queue.entries.len() < WAITING_MAX {
@@ -185,14 +185,14 @@ impl AuditLog {
         self.store.put(key, &entries, Some(self.keep_for)).await
     }
 
-    /// Empties the queue again and again until `shutdown`, and once after it.
+    /// Flushes the queue periodically until `shutdown`, and once more after it.
     pub(crate) async fn keep_writing(&self, beat: Heartbeat, shutdown: Shutdown) {
         beat.ok();
         let mut is_running = true;
         while is_running {
             is_running = shutdown.sleep(WRITE_EVERY).await;
             for entries in self.take().await.chunks(RECORD_ENTRIES_MAX) {
-                // Every attempt has the same key, so an unknown outcome doubles nothing.
+                // Every attempt uses the same key, so a retry after an unknown outcome creates no duplicate.
                 let key = self.new_key();
                 while let Err(error) = self.write(&key, entries).await {
                     beat.failed(&error.detail);
@@ -217,7 +217,7 @@ impl AuditLog {
         // Other servers refuse the same addresses. Only the one that gets an address's lock writes an entry.
         let lock = |entry: &Entry| BatchOp::Lock {
             key: format!("{AUDIT_PREFIX}refused:{}", json!(entry.from.map(client_network))),
-            // A little shorter, so that it is free when the next entry is due.
+            // Slightly shorter than the interval, so that the lock is free when the next entry is due.
             ttl_sec: Some(REFUSAL_GAP.as_secs_f64() - 2.0),
             owner: None,
         };

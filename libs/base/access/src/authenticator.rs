@@ -1,4 +1,4 @@
-//! Finds out whose a credential is.
+//! Resolves a credential to its principal.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -22,11 +22,11 @@ use crate::secret::Secret;
 use crate::store::Store;
 use crate::token::{self, DERIVED, LINK};
 
-/// Everything that a server of a closed installation knows about credentials.
+/// The state with which a server checks credentials under `SECURE=1`.
 pub(crate) struct Authenticator {
     pub(crate) secret: Secret,
     pub(crate) proxy_proof: String,
-    /// kvfront's derived key, and who that is. It comes with every message to a kvstore.
+    /// kvfront's derived key and its principal. They are precomputed, because every request to a kvstore carries this key.
     coordinator: (String, Option<Principal>),
     /// `None` for a server without `KV_URL`.
     pub(crate) stored: Option<Arc<KvParts>>,
@@ -42,7 +42,7 @@ pub(crate) struct KvParts {
     pub(crate) audit: AuditLog,
 }
 
-/// A credential that counts.
+/// The result of checking a valid credential.
 #[derive(Debug)]
 pub(crate) struct Authentication {
     pub(crate) principal: Principal,
@@ -85,7 +85,7 @@ impl Authenticator {
         }
     }
 
-    /// Starts its loops. Only with `needs_keys` does the server's readiness depend on any of them.
+    /// Starts the background loops. The server's readiness depends on the key mirror only if `needs_keys` is set.
     pub(crate) fn start(&self, tasks: &Tasks, needs_keys: bool) {
         if let Some(stored) = self.stored.clone() {
             let (audited, silence) = (
@@ -117,10 +117,10 @@ impl Authenticator {
         })
     }
 
-    /// Checks a credential. The token of a log-in link counts only if the request `is_login`.
+    /// Checks a credential. The token of a log-in link is valid only if `is_login` is set.
     ///
     /// # Errors
-    /// 401, or 503 if this server's knowledge is too old.
+    /// 401, or 503 if this server's copy of the keys is missing or stale.
     pub(crate) async fn check(&self, credential: Option<&str>, is_login: bool) -> Result<Authentication, ApiError> {
         let credential = credential.ok_or_else(|| {
             unauthorized("a key is needed: send `Authorization: Bearer KEY`, or set API_KEY for our programs")

@@ -1,4 +1,4 @@
-//! Compares the sender of a request with the right of its route.
+//! Authenticates each request, and checks the right that its route requires.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ const CLIENT: HeaderName = HeaderName::from_static(CLIENT_HEADER);
 /// Longest wait for the KV or the identity provider on a public route. `/ready` must answer while they do not.
 const PUBLIC_PATIENCE: Duration = Duration::from_millis(250);
 
-/// The extension of an answer whose handler has written its own entry into the audit log.
+/// A response extension: the handler has already written its own audit entry.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Audited;
 
@@ -30,7 +30,7 @@ pub(crate) struct Audited;
 pub(crate) struct RouteGuard {
     /// `None` in an open installation.
     pub(crate) authenticator: Option<Arc<Authenticator>>,
-    /// Clients show certificates.
+    /// Whether clients present certificates (mutual TLS).
     pub(crate) has_certificates: bool,
 }
 
@@ -87,7 +87,7 @@ impl Authenticator {
         streams::supervise(self, &principal, credential, response)
     }
 
-    /// What the audit log says about a request.
+    /// Extracts the request's details for the audit log.
     pub(crate) fn call(&self, head: &Parts) -> Call {
         let named_by_lb = || -> Option<IpAddr> {
             let (proof, address) = credential::header(&head.headers, &CLIENT)?

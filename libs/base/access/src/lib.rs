@@ -1,10 +1,10 @@
-//! Who is let in when `SECURE=1` is set. Every server makes one [`Access`] from its settings; docs/security.md is the manual.
+//! Authentication and authorisation under `SECURE=1`. Every server builds one [`Access`] from its settings; see docs/security.md.
 //!
 //! A request goes down this list:
 //!
-//! - `guard`: compares its sender with the route's right, and tells `audit`. `streams`: what stays open after that.
-//! - [`credential`]: finds the key, JWT or cookie in its headers. `token`: the form of our own.
-//! - `authenticator`: whose that is. It asks `secret` for derived keys, `mirror` for stored ones and sessions, and `jwt`.
+//! - `guard`: compares its sender with the route's right, and tells `audit`. `streams`: rechecks open streams.
+//! - [`credential`]: finds the key, JWT or cookie in its headers. `token`: the format of our own credentials.
+//! - `authenticator`: identifies the sender. It asks `secret` for derived keys, `mirror` for stored ones and sessions, and `jwt`.
 //!
 //! Beside that, `api` makes and removes keys and sessions, as `openapi` describes. `record` is what is kept of them, and `store`
 //! seals it in the KV.
@@ -54,14 +54,13 @@ pub use mirror::REVISION;
 pub enum KeySource<'a> {
     /// From the KV at this URL. The server is not ready without them.
     Required(&'a str),
-    /// Likewise, but they only matter for its metrics. Without a URL it accepts only derived keys.
+    /// From the KV at this URL, if any. Only the metrics need them. Without a URL the server accepts only derived keys.
     Optional(Option<&'a str>),
     /// From its own port: it is a kvfront.
     Itself(SocketAddr),
 }
 
-/// A server's part in the installation's security: whom it lets in, and how it proves itself to others. The default is open. Clones
-/// share it.
+/// A server's access control, and its own credentials for calls to others. The default is open. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub struct Access {
     door: Arc<DoorArgs>,
@@ -130,7 +129,7 @@ impl Access {
         self.authenticator.is_some()
     }
 
-    /// What checks each request; `None` if nothing needs to.
+    /// The guard that checks each request; `None` without both authentication and mutual TLS.
     #[must_use]
     pub fn guard(&self) -> Option<Arc<dyn Guard>> {
         let guard = RouteGuard {
@@ -140,7 +139,7 @@ impl Access {
         (self.is_closed() || guard.has_certificates).then(|| Arc::new(guard) as _)
     }
 
-    /// The usual limits of a server, with its door and its certificate.
+    /// The default server limits, with this server's `DoorArgs` and certificate.
     #[must_use]
     pub fn limits(&self) -> Limits {
         Limits {
@@ -154,13 +153,13 @@ impl Access {
         api::routes(self.authenticator.clone())
     }
 
-    /// What this service shows to others.
+    /// The credentials that this service presents to others.
     #[must_use]
     pub fn credentials(&self) -> &Credentials {
         &self.credentials
     }
 
-    /// Its certificate, and whom it trusts.
+    /// This service's certificate and trusted authorities.
     #[must_use]
     pub fn tls(&self) -> &Tls {
         &self.credentials.tls
@@ -174,7 +173,7 @@ impl Access {
         Kv::with_credentials(url, options, &self.credentials)
     }
 
-    /// `Authorization` with another derived key; `None` in an open installation.
+    /// An `Authorization` value with the derived key of `name` for `tenant`; `None` in an open installation.
     #[must_use]
     pub fn authorization(&self, name: &str, tenant: &str) -> Option<HeaderValue> {
         Some(self.authenticator.as_ref()?.secret.authorization(name, tenant))

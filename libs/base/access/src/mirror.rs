@@ -43,7 +43,7 @@ pub(crate) struct Entry {
 pub(crate) struct Mirror {
     store: Store,
     copy: RwLock<Snapshot>,
-    /// Asks for a read before the next poll.
+    /// Notified to request a read before the next poll.
     is_wanted: Notify,
     /// When the last read began, and how it ended.
     last_read: watch::Sender<(Instant, Result<(), KvError>)>,
@@ -57,7 +57,7 @@ struct Snapshot {
     confirmed_at: u64,
 }
 
-/// When all records were read, and the revision before that.
+/// The time of the last full scan, and the revision that was read before it.
 type LastScan = Option<(Instant, Option<Version>)>;
 
 impl Mirror {
@@ -114,7 +114,7 @@ impl Mirror {
     /// Returns when the copy has every change that was announced before this call.
     pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
         let (asked, mut last_read) = (Instant::now(), self.last_read.subscribe());
-        // The loop reads, so that all who wait share one read and none of them can cancel it.
+        // The background loop does the read, so that all waiters share it and none can cancel it.
         self.is_wanted.notify_one();
         match timeout(CATCH_UP_TIMEOUT, last_read.wait_for(|(begun, _)| *begun > asked)).await {
             Ok(Ok(read)) => read.1.clone().map_err(unavailable),

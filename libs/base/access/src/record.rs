@@ -1,4 +1,4 @@
-//! What is kept of a key, a session or a log-in link. Times are Unix seconds.
+//! The stored record of a key, a session or a log-in link. Times are Unix seconds.
 
 use serde::{Deserialize, Serialize};
 use service::auth::Identity;
@@ -7,7 +7,7 @@ use crate::token::{self, LINK, SESSION};
 
 /// The KV's keys for API keys begin with this.
 pub(crate) const KEYS: &str = "auth:key:";
-/// Those for sessions and log-in links begin with this.
+/// The KV's keys for sessions and log-in links begin with this.
 const SESSIONS: &str = "auth:session:";
 
 /// The KV's key for the token with this id.
@@ -30,7 +30,7 @@ pub(crate) struct Record {
     pub(crate) key_sha256: Option<String>,
 }
 
-/// A token that was replaced and still counts for a while.
+/// A rotated token that stays valid for a while.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Previous {
     pub(crate) sha256: String,
@@ -38,7 +38,7 @@ pub(crate) struct Previous {
 }
 
 impl Record {
-    /// A record, and the new token with this id that it stands for.
+    /// Generates a token with this id, and returns its record and the token.
     pub(crate) fn new(id: &str, identity: Identity, now: u64, expires_at: Option<u64>) -> (Self, String) {
         let token = token::generate(id);
         let sha256 = token::sha256(&token);
@@ -55,7 +55,7 @@ impl Record {
         )
     }
 
-    /// Whether the token with this hash counts now.
+    /// Whether the token with this hash is valid at `now`.
     pub(crate) fn accepts(&self, sha256: &str, now: u64) -> bool {
         let is_previous = |previous: &Previous| now < previous.expires_at && token::is_same(&previous.sha256, sha256);
         self.expires_at.is_none_or(|end| now < end)

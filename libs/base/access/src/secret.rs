@@ -52,7 +52,7 @@ impl Secret {
         self.token(&format!("{DERIVED}{name}.{tenant}"))
     }
 
-    /// The same as a value of `Authorization`.
+    /// [`Self::key`] as an `Authorization` header value.
     ///
     /// # Panics
     /// If a name has control characters, which [`service::auth::check_tenant`] refuses.
@@ -65,7 +65,7 @@ impl Secret {
         token::compose(id, &self.derive(id))
     }
 
-    /// Whose derived key this is; `None` if it was not derived from this secret.
+    /// The identity of a derived key; `None` if it was not derived from this secret.
     pub(crate) fn identify(&self, id: &str, token: &str) -> Option<Identity> {
         let (name, tenant) = id.strip_prefix(DERIVED)?.split_once('.')?;
         token::is_same(token, &self.token(id)).then(|| Identity {

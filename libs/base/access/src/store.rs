@@ -43,7 +43,7 @@ impl Store {
         (self.clock)() / 1_000
     }
 
-    /// Objects are written with sorted fields and without spaces, so a tool that copies the KV may format them as it likes.
+    /// Signs the canonical JSON (sorted fields, no spaces), so a tool that copies the KV may reformat the records.
     fn hmac(&self, key: &str, record: &Value) -> String {
         let text = serde_json::to_vec(&(key, record)).expect("JSON values can be written");
         text::hex(hmac::sign(&self.key, &text).as_ref())

@@ -1,4 +1,4 @@
-//! Event streams and WebSockets outlast the check of their request. They end with their credential, and one key cannot have them all.
+//! Ends event streams and WebSockets when their credential becomes invalid, and limits their number per key.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -19,7 +19,7 @@ const RECHECK_EVERY: Duration = Duration::from_millis(500);
 /// Streams of one key at one server: a quarter of kvfront's watchers. Staff and our services have no such limit.
 const STREAMS_PER_KEY: usize = 16;
 
-/// Returns any answer that is no stream as it is.
+/// Counts a streaming response against its key, and ends it with the credential. Other responses are returned unchanged.
 pub(crate) fn supervise(
     authenticator: Arc<Authenticator>,
     principal: &Principal,

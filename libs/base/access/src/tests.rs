@@ -1,4 +1,4 @@
-//! What takes hours or days, under a clock that the test sets. `tests/secure/run` tries everything else on the real programs.
+//! Tests of behaviour that takes hours or days, under a fake clock. `tests/secure/run` tests the rest on the real programs.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

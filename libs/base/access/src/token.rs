@@ -45,7 +45,7 @@ pub(crate) fn new_id() -> String {
     hex(&rand::random::<[u8; 8]>())
 }
 
-/// What is stored of a token. A slow hash would add nothing, because 256 random bits cannot be guessed.
+/// The stored hash of a token. A slow hash would add nothing, because 256 random bits cannot be guessed.
 pub(crate) fn sha256(token: &str) -> String {
     hex(digest(&SHA256, token.as_bytes()).as_ref())
 }
@@ -53,7 +53,7 @@ pub(crate) fn sha256(token: &str) -> String {
 /// Compares in a time that does not reveal where the texts differ.
 pub(crate) fn is_same(one: &str, other: &str) -> bool {
     let ((words, rest), (other_words, other_rest)) = (one.as_bytes().as_chunks(), other.as_bytes().as_chunks());
-    // Each comparison is a function call, so eight bytes at a time.
+    // Each `ct_eq` costs a function call, so compare eight bytes at a time.
     let words = words
         .iter()
         .zip(other_words)

@@ -15,12 +15,12 @@ use crate::pem::{FileError, PemFile};
 
 const HAS_VERSIONS: &str = "ring has cipher suites for TLS 1.2 and 1.3";
 
-/// Everything for a program with a certificate of the installation's authority.
+/// The TLS configurations of a program that has a certificate from the installation's authority.
 #[derive(Debug)]
 pub(crate) struct Member {
     /// Requires a client certificate.
     pub(crate) server: Arc<ServerConfig>,
-    /// Requires none.
+    /// Requires no client certificate.
     pub(crate) entrance: Arc<OpenServer>,
     pub(crate) clients: Arc<dyn ClientCertVerifier>,
     /// Trusts only the installation's authority.
@@ -106,7 +106,7 @@ fn verifying(
     Ok(client_builder().with_webpki_verifier(servers.map_err(|error| crl.unwrap_or(ca).error(error))?))
 }
 
-/// rustls uses the first list of each authority, so a file of its own takes precedence.
+/// rustls uses the first list of each authority, so the lists in `crl` take precedence over those in `ca`.
 fn revocation_lists(
     ca: &PemFile,
     crl: Option<&PemFile>,

@@ -39,7 +39,7 @@ impl Entrance {
         Ok(Self { public, internal })
     }
 
-    /// Why the present files of the public certificate are not in use.
+    /// The error that keeps the current files of the public certificate from being loaded, if any.
     #[must_use]
     pub fn error(&self) -> Option<FileError> {
         self.public.as_ref()?.error()
@@ -75,7 +75,7 @@ impl Entrance {
             (public, internal) => return public.or(internal),
         };
         let is_ours = hello.alpn().into_iter().flatten().any(|name| name == INTERNAL_PROTOCOL);
-        // Clients name no server when their URL has an address.
+        // Clients send no SNI when their URL has an IP address.
         let name = hello
             .server_name()
             .and_then(|name| ServerName::try_from(name).ok())

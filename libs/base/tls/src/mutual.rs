@@ -31,7 +31,7 @@ pub struct Files {
     pub crl: Option<PemFile>,
 }
 
-/// A program's certificate, and whom it trusts. The default has none and trusts what browsers trust. Clones share it.
+/// A program's certificate and trusted authorities. The default has no certificate and trusts the browser roots. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub struct Tls {
     member: Option<Arc<Reloading<Member>>>,
@@ -82,7 +82,7 @@ impl Tls {
         self.member.is_some()
     }
 
-    /// Why the present files are not in use.
+    /// The error that keeps the current certificate files from being loaded, if any.
     #[must_use]
     pub fn error(&self) -> Option<FileError> {
         self.member.as_ref()?.error()

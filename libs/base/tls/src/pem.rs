@@ -48,7 +48,7 @@ impl PemFile {
     /// All sections of one kind.
     pub(crate) fn sections<T: PemObject>(&self) -> Result<Vec<T>, FileError> {
         let sections: Result<_, _> = T::pem_slice_iter(&self.bytes()?).collect();
-        // The parser's message may quote a line of a key.
+        // Discard the parser's message, because it may quote a line of a private key.
         sections.map_err(|_| self.error("a section is damaged or incomplete; the PEM format is expected"))
     }
 

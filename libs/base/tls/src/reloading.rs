@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::pem::{FileError, PemFile};
 
-/// Shortest time between two looks at the files.
+/// Minimum time between two reads of the files.
 pub const RELOAD_EVERY: Duration = Duration::from_secs(1);
 
 pub(crate) struct Reloading<T> {
@@ -18,7 +18,7 @@ pub(crate) struct Reloading<T> {
 struct State<T> {
     value: Arc<T>,
     error: Option<FileError>,
-    /// Contents are compared, because copies and links can keep a file's time.
+    /// Contents are compared, because copies and links can preserve a file's modification time.
     contents: Vec<Result<Vec<u8>, FileError>>,
     read_at: Instant,
 }
@@ -42,7 +42,7 @@ impl<T> Reloading<T> {
         Arc::clone(&self.refreshed().value)
     }
 
-    /// Why the present files are not in use.
+    /// The error that keeps the current files from being loaded, if any.
     pub(crate) fn error(&self) -> Option<FileError> {
         self.refreshed().error.clone()
     }

@@ -48,7 +48,7 @@ impl AsyncRead for Stream {
 fn read_tls(stream: &mut TlsStream<TcpStream>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
     let is_server = matches!(stream, TlsStream::Server(_));
     Poll::Ready(match ready!(Pin::new(stream).poll_read(cx, buf)) {
-        // Many clients close without TLS's last message. A request has a length, so one that was cut off is still noticed.
+        // Many clients close without `close_notify`. Requests carry their length, so truncation is still detected.
         Err(error) if is_server && error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
         read => read,
     })

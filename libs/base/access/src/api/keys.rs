@@ -19,10 +19,10 @@ pub(crate) const NAME_MAX_CHARS: usize = 100;
 pub(crate) const ROLES_MAX: usize = 16;
 /// Ten years.
 pub(crate) const LIFETIME_MAX_SEC: u64 = 3_650 * 86_400;
-/// How long a rotated key counts beside the new one, unless the request says otherwise.
+/// How long the old secret stays valid after a rotation, unless the request says otherwise.
 pub(crate) const OVERLAP_SEC: u64 = 86_400;
 
-/// A misspelt field must not give a key that never expires, or one of another tenant.
+/// Unknown fields are rejected: a typo must not create a key that never expires or belongs to another tenant.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewKey {
@@ -129,7 +129,7 @@ async fn find(context: &Context, id: &str) -> Result<(Record, Version), ApiError
     if is_id && let Some(found) = context.stored.store.get(&key_of(id)).await? {
         return Ok(found);
     }
-    // This may repeat a revocation that ended before it was announced.
+    // This may be the retry of a revocation that deleted the key but failed before announcing it.
     context.stored.mirror.announce().await?;
     Err(ApiError::not_found("no key has this id"))
 }

@@ -21,7 +21,7 @@ use crate::audit::{Call, Event};
 use crate::authenticator::{Authenticator, KvParts};
 use crate::guard::Audited;
 
-/// Entries of the audit log in one answer: usually, and at most.
+/// The default and maximum number of audit entries in one response.
 pub(crate) const AUDIT_LIMIT: usize = 100;
 pub(crate) const AUDIT_LIMIT_MAX: usize = 1_000;
 

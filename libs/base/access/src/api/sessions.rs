@@ -133,7 +133,7 @@ async fn use_up(stored: &KvParts, key: &str) -> Result<(), ApiError> {
     }
 }
 
-/// Browsers send the cookie only over HTTPS, unless the page is on their own machine.
+/// The `Set-Cookie` header. It has `Secure` unless the request is plain HTTP to the local machine.
 fn cookie(request: &HeaderMap, value: &str, max_age_sec: u64) -> [(HeaderName, String); 1] {
     let header = |name: &str| request.get(name).map_or(b"".as_slice(), HeaderValue::as_bytes);
     let is_https = ["x-forwarded-proto", ORIGIN.as_str()]

@@ -22,15 +22,15 @@ use crate::token;
 
 /// The keys are read again after this long.
 const REFRESH_SEC: u64 = 3_600;
-/// A token with an unknown key has them read earlier, but at most this often. A failed read is repeated as often.
+/// A token with an unknown key causes an earlier refresh, at most this often. A failed refresh is retried at the same interval.
 const RETRY_SEC: u64 = 30;
-/// How long keys count while the issuer is down.
+/// How long keys stay valid while the issuer is down.
 const KEEP_SEC: u64 = 86_400;
 /// How often a server without any keys tries to get them.
 const FIRST_KEYS_EVERY: Duration = Duration::from_secs(2);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 const DOCUMENT_MAX_BYTES: usize = 256 * 1024;
-/// Tokens that need no second look at their signature.
+/// The capacity of the cache of verified tokens.
 const VERIFIED_MAX: NonZeroUsize = NonZeroUsize::new(10_000).unwrap();
 /// The KV's key for the copy.
 const COPY: &str = "auth:jwks";
@@ -39,7 +39,7 @@ const COPY: &str = "auth:jwks";
 pub(crate) enum JwtError {
     /// With the reason.
     Invalid(String),
-    /// The issuer has not answered for too long, or never.
+    /// The issuer has never answered, or its keys are too old.
     NoKeys,
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Issuer {
     store: Option<Store>,
     clock: WallClock,
     keys: Mutex<Option<Arc<KeySet>>>,
-    /// When a token last had the keys read, Unix seconds. It is held meanwhile, so that other tokens with the new key wait.
+    /// When a token last caused a refresh, Unix seconds. The lock is held during the refresh, so other tokens with the new key wait.
     asked_at: Arc<tokio::sync::Mutex<u64>>,
 }
 
@@ -65,7 +65,7 @@ struct Document {
 struct KeySet {
     keys: Vec<PublicKey>,
     fetched_at: u64,
-    /// By the token's hash. It goes with the keys, so a withdrawn key leaves no valid token behind.
+    /// Verified claims by token hash. The cache is replaced with the keys, so a withdrawn key leaves no valid token behind.
     verified: Mutex<LruCache<String, Claims>>,
 }
 
@@ -123,7 +123,7 @@ impl Issuer {
             let mut asked_at = Arc::clone(&self.asked_at).lock_owned().await;
             if self.now().abs_diff(*asked_at) >= RETRY_SEC {
                 *asked_at = self.now();
-                // A task of its own goes on if the client hangs up. After a failure the known keys decide.
+                // A separate task continues if the client disconnects. If the refresh fails, the known keys are used.
                 let issuer = Arc::clone(self);
                 drop(tokio::spawn(async move { drop((issuer.refresh().await, asked_at)) }).await);
             }

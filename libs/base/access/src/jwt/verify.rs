@@ -74,7 +74,7 @@ impl PublicKey {
     }
 }
 
-/// What a valid token says.
+/// The identity and expiry from a valid token.
 #[derive(Debug, Clone)]
 pub(crate) struct Claims {
     pub(crate) principal: Principal,
@@ -139,7 +139,7 @@ impl<'a> Jwt<'a> {
             .map_or(Some(DEFAULT_TENANT), Value::as_str)
             .ok_or("`tenant` is no text")?;
         check_tenant(tenant)?;
-        // Scopes such as `openid` are meant for others.
+        // Scopes that are not roles, such as `openid`, are ignored.
         let roles = texts(&claims["scope"])
             .flat_map(str::split_whitespace)
             .filter_map(|scope| scope.parse().ok());
@@ -160,7 +160,7 @@ fn decode(text: &str) -> Option<Vec<u8>> {
     BASE64_URL_SAFE_NO_PAD.decode(text).ok()
 }
 
-/// A claim that is one text or a list of them.
+/// The values of a claim that is a string or a list of strings.
 fn texts(claim: &Value) -> impl Iterator<Item = &str> {
     claim
         .as_array()
