@@ -444,7 +444,7 @@ mod tests {
     /// The environment is shared by the whole process, so this runs another test in a new process with these variables.
     fn passes_with(test: &str, variables: &[(&str, &str)]) {
         let output = std::process::Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", &format!("settings::tests::{test}"), "--include-ignored"])
+            .args(["--exact", &format!("tests::{test}"), "--include-ignored"])
             .envs(variables.iter().copied())
             .output()
             .unwrap();
