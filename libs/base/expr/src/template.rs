@@ -52,15 +52,14 @@ impl Template {
     pub fn fill(&self, values: &Values) -> Result<serde_json::Value, NoValue> {
         self.0.fill(&values.0, &Cell::new(0))
     }
-}
 
-impl Template {
     /// Fills in the values of a text. `insert` says how each of them is written, for example percent-encoded.
     ///
     /// # Errors
-    /// An expression cannot be evaluated, or the template is not a string.
+    /// As [`Self::fill`], or the template is not a string.
     pub fn fill_text(&self, values: &Values, insert: impl Fn(&str) -> String) -> Result<String, NoValue> {
-        let written = |expression| Ok(insert(&as_text(evaluate(expression, &values.0)?)));
+        let inserted = Cell::new(0);
+        let written = |expression| Ok(insert(&as_text(evaluate_counted(expression, &values.0, &inserted)?)));
         match &self.0 {
             Node::Fixed(serde_json::Value::String(text)) => Ok(text.clone()),
             Node::Value(expression) => written(expression),
@@ -116,14 +115,7 @@ impl Node {
     }
 
     fn fill(&self, values: &Value, inserted: &Cell<usize>) -> Result<serde_json::Value, NoValue> {
-        let evaluate = |expression: &Expression<'_, '_>| {
-            let value = evaluate(expression, values)?;
-            inserted.set(inserted.get() + length(&value));
-            if inserted.get() > INSERTED_MAX {
-                return Err(NoValue(format!("its values have more than {INSERTED_MAX} bytes")));
-            }
-            Ok(value)
-        };
+        let evaluate = |expression: &Expression<'_, '_>| evaluate_counted(expression, values, inserted);
         Ok(match self {
             Self::Fixed(json) => json.clone(),
             Self::Value(expression) => evaluate(expression)?,
@@ -144,6 +136,20 @@ impl Node {
             }
         })
     }
+}
+
+/// Evaluates an expression, and adds its size to the bytes that were `inserted` so far.
+fn evaluate_counted(
+    expression: &Expression<'_, '_>,
+    values: &Value,
+    inserted: &Cell<usize>,
+) -> Result<serde_json::Value, NoValue> {
+    let value = evaluate(expression, values)?;
+    inserted.set(inserted.get() + length(&value));
+    if inserted.get() > INSERTED_MAX {
+        return Err(NoValue(format!("its values have more than {INSERTED_MAX} bytes")));
+    }
+    Ok(value)
 }
 
 /// The approximate size of a value as JSON, in bytes.
@@ -233,6 +239,13 @@ mod tests {
         let long = Values::new(&json!({ "data": "x".repeat(200_000) }));
         let many = Template::new(&json!(vec!["${data}"; 10_000]), &["data"]).unwrap();
         assert!(many.fill(&long).unwrap_err().to_string().contains("bytes"));
+        let text = Template::new(&json!("${data}".repeat(10)), &["data"]).unwrap();
+        assert!(
+            text.fill_text(&long, str::to_owned)
+                .unwrap_err()
+                .to_string()
+                .contains("bytes")
+        );
         for (template, why) in [
             ("${data.n", "without its"),
             ("${date.n}", "\"date\""),
