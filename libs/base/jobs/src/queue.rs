@@ -118,7 +118,8 @@ impl Job {
     pub(crate) fn read(row: &Row, is_trial: bool, now: i64) -> Result<Self, DbError> {
         let begun_at: i64 = row.get(8)?;
         Ok(Self {
-            cut_off_since: (begun_at < now).then_some(begun_at),
+            // The claim has stored `now` if no run was under way. An earlier worker's clock may have been ahead of this one.
+            cut_off_since: (begun_at != now).then_some(begun_at),
             id: row.get(0)?,
             kind: row.get(1)?,
             body: row.get(2)?,

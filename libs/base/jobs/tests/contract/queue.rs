@@ -239,3 +239,15 @@ async fn what_runs_cannot_be_cancelled_but_replaced() {
         assert!(claim_at(&db, 9, 9, false).await.jobs.is_empty());
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_run_is_known_whatever_the_clocks_say() {
+    for fresh in each_kind().await {
+        add(&fresh.db, "j", "a", Priority::Normal, 0).await;
+        // A claim under the same name takes the job back from the earlier one.
+        for (now, cut_off_since) in [(100, None), (40, Some(100)), (160, Some(100))] {
+            let claimed = fresh.db.write(move |tx| claim(tx, "w/1", now, 9, false, &|_| 10)).await;
+            assert_eq!(claimed.unwrap().jobs[0].cut_off_since, cut_off_since, "at {now}");
+        }
+    }
+}
