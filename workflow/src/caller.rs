@@ -83,6 +83,9 @@ impl Caller {
 
     /// Submits a message to the distributor, if there is one.
     async fn tell(&self, key: &str, told: &TellBody) -> AttemptResult {
+        if let Ok(None) = self.services.find(&told.owner, DISTRIBUTOR).await {
+            return AttemptResult::Done(Value::Null);
+        }
         let sent = Sending {
             owner: &told.owner,
             service: DISTRIBUTOR,
@@ -177,8 +180,6 @@ fn told(tried: &AttemptResult) -> Outcome {
         | AttemptResult::Accepted
         | AttemptResult::Refused(_)
         | AttemptResult::Expired => Outcome::Done,
-        // The distributor is optional.
-        AttemptResult::Away { error, .. } if error.contains("is registered") => Outcome::Done,
         AttemptResult::Away { error, retry_after, .. } => Outcome::Unavailable {
             error: error.clone(),
             retry_after: *retry_after,

@@ -115,7 +115,7 @@ async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: Head
                 .map(|url| url.to_str().unwrap().to_owned()),
         });
         if !*shop.is_open.borrow() {
-            return StatusCode::SERVICE_UNAVAILABLE.into_response();
+            return (StatusCode::SERVICE_UNAVAILABLE, "no backend is registered").into_response();
         }
         let known = books.done.get(&key).cloned();
         let mut next = || books.answers.get_mut(&path).and_then(VecDeque::pop_front);

@@ -191,6 +191,25 @@ async fn an_absent_service_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_absent_distributor_hears_of_the_end_later() {
+    let (shop, distributor) = (Shop::start().await, Shop::start().await);
+    distributor.open(false);
+    let workflows = Workflows::start(&shop).await;
+    let service = json!({ "url": distributor.url() });
+    let (status, answer) = workflows.call(Method::PUT, "/services/distributor", service).await;
+    assert!(status < 300, "{answer}");
+    workflows
+        .begin(json!([{ "id": "a", "service": "shop", "action": "a" }]), json!({}))
+        .await;
+    eventually("it was asked", async || {
+        distributor.requests("distribution/submit").pop()
+    })
+    .await;
+    distributor.open(true);
+    eventually("it has taken the message", async || distributor.done().pop()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn many_clients_with_one_key_start_one_workflow() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
