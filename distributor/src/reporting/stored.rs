@@ -320,7 +320,11 @@ pub(crate) fn tell_distributed(
     let heard = Audience::of(tx, vault, owner, true, now)?.hear(&event, tx, vault, now)?;
     if !heard.receivers.is_empty() {
         let payload = heard.payload.as_deref().unwrap_or(&payload);
-        NewDistribution::new(owner, DISTRIBUTED, payload, now).store(tx, &heard.receivers, now)?;
+        let distribution = NewDistribution {
+            priority: heard.priority.unwrap_or_default(),
+            ..NewDistribution::new(owner, DISTRIBUTED, payload, now)
+        };
+        distribution.store(tx, &heard.receivers, now)?;
     }
     Ok(())
 }
