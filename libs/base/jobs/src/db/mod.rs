@@ -198,8 +198,8 @@ impl Database {
         }
     }
 
-    /// Overwrites what was deleted, so that it cannot be found in the files any more. A PostgreSQL server does that itself
-    /// with its next `VACUUM`.
+    /// Overwrites what was deleted, so that it cannot be found in the files any more. It does nothing with PostgreSQL, whose
+    /// files only its administrator can rewrite.
     ///
     /// # Errors
     /// The database failed, or readers held the write-ahead log for too long to empty it.
