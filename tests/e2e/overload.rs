@@ -33,30 +33,34 @@ const WELL_AGAIN_WITHIN: Duration = Duration::from_secs(1);
 /// Of this many calls, one may end with an unknown outcome. Its operation was started, and reached its deadline because the machine was
 /// busy. Refused calls never have an unknown outcome.
 const CALLS_PER_UNKNOWN: usize = 50;
-/// Number of equal waves, one after the other.
-const WAVES: usize = 4;
-/// How much the memory of kvfront may grow from the second wave, when everything has reached its full size, to the last one. The allocator
-/// keeps and returns memory as it likes. But a leak in every wave would add up to more.
-const MEMORY_MARGIN_KIB: u64 = 12 * 1_024;
+/// Most equal waves, one after the other, until the memory of kvfront stops growing.
+const WAVES_MAX: usize = 12;
+/// Growth in one wave that counts as none. A leak grows in every wave. Buffers grow only in waves that are busier than all before, so the
+/// memory at two fixed moments proves nothing.
+const GROWTH_IGNORED_KIB: u64 = 2 * 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_much_is_refused_at_once_and_leaves_nothing_behind() {
     let _turn = turn_alone().await;
-    let kv = KvCluster::start_with(&[("MAX_CONCURRENT_OPS", MAX_CONCURRENT_OPS)]).await;
+    // The allocator returns free memory at once. Otherwise a late return could hide a leak.
+    let settings = [
+        ("MAX_CONCURRENT_OPS", MAX_CONCURRENT_OPS),
+        ("MIMALLOC_PURGE_DELAY", "0"),
+    ];
+    let kv = KvCluster::start_with(&settings).await;
     let mut held_kib = Vec::new();
-    for _ in 0..WAVES {
+    while !matches!(held_kib[..], [.., before, after] if after <= before + GROWTH_IGNORED_KIB) {
+        assert!(
+            held_kib.len() < WAVES_MAX,
+            "kvfront grew in every wave, in KiB: {held_kib:?}"
+        );
         let wave = Wave::run(&kv).await;
-        held_kib.push(kv.front.memory_kib());
         wave.check();
         wave.check_refused_early();
         is_well(&kv).await;
+        held_kib.push(kv.front.memory_kib());
     }
     report(&format!("kvfront held after each wave, in KiB: {held_kib:?}"));
-    let most_kib = held_kib[1] + MEMORY_MARGIN_KIB;
-    assert!(
-        held_kib[WAVES - 1] <= most_kib,
-        "kvfront held after each wave, in KiB: {held_kib:?}; at most {most_kib} is expected in the end"
-    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
