@@ -57,6 +57,12 @@ def check_settings(checks, system):
     ]:
         done = system.run("gateway", **system.environment("gateway") | {"LISTEN": "127.0.0.1:0", "RABBIT_PASS": ""} | settings)
         checks.check(f"a gateway with {' '.join(settings)} refuses to start: {word}", done.returncode and word in done.stderr, done.stderr)
+    system.run("dronedispatch certs trusted")
+    system.start(["gateway"], TLS_CA="trusted/ca.pem")
+    (system.folder / "trusted/ca.pem").write_text("damaged")
+    error = lambda: system.call("gateway", "GET /ready").body["checks"]["certificates"]["error"] or ""  # noqa: E731
+    checks.check("a bad TLS_CA shows in /ready without a certificate too", wait_for(lambda: "TLS_CA" in error(), PATIENCE_SEC), error())
+    system.start(["gateway"])
     warnings = [system.log("lb").read_text().count("SECURE=1")]
     for settings in ({"SECURE": "0"}, {}):
         system.start(["lb"], PUBLISHED="0.0.0.0:8080", **settings)

@@ -114,7 +114,7 @@ impl Access {
 
     /// Starts the loops that keep keys and certificates current and write the audit log.
     pub fn start(&self, tasks: &Tasks) {
-        if self.tls().is_mutual() {
+        if self.tls().has_files() {
             let tls = self.tls().clone();
             watch_files(tasks, "certificates", move || tls.error());
         }

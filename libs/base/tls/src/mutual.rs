@@ -82,10 +82,19 @@ impl Tls {
         self.member.is_some()
     }
 
+    /// Whether it reads any file: its own certificate, or an authority's.
+    #[must_use]
+    pub fn has_files(&self) -> bool {
+        self.member.is_some() || self.client.is_some()
+    }
+
     /// The error that keeps the current certificate files from being loaded, if any.
     #[must_use]
     pub fn error(&self) -> Option<FileError> {
-        self.member.as_ref()?.error()
+        match &self.member {
+            Some(member) => member.error(),
+            None => self.client.as_ref()?.error(),
+        }
     }
 
     pub(crate) fn entrance(&self) -> Option<Arc<OpenServer>> {
