@@ -68,7 +68,7 @@ impl Sweeper {
             if let Err(error) = self.figures.update(&self.db, now, keep_max_bytes).await {
                 beat.failed(error);
             }
-            // The last open stream may have expired, so that orders need no longer be followed.
+            // Stop following orders if the last open stream has expired.
             if let Err(error) = self.interest.look().await {
                 beat.failed(error);
             }

@@ -136,6 +136,8 @@ async fn an_event_that_meets_the_filters_asks_for_a_report() {
     let distributor = Distributor::start().await;
     let (receiver, log) = (Receiver::start().await, Receiver::start().await);
     distributor.register("log", &log.url(), &["report_distributed"]).await;
+    let rule = json!({ "name": "first", "conditions": { "events": ["report_distributed"] }, "actions": { "priority": "high" } });
+    assert_eq!(distributor.call(Method::POST, "/distribution/rules", rule).await.0, 201);
     let mut trouble = subscription("trouble", "TRIGGERED", &["SCHEDULED_REPORT"], &receiver);
     trouble["delivery_preferences"]["channels"] = json!(["API_WEBHOOK", "DASHBOARD_NOTIFICATION"]);
     trouble["filters"] = json!({ "events": ["delivery_failed"], "when": "data.weight >" });
@@ -172,6 +174,10 @@ async fn an_event_that_meets_the_filters_asks_for_a_report() {
     let told = log.wait_for(1).await.remove(0).body;
     assert_eq!(told["data"]["report_data"]["report_type"], "SCHEDULED_REPORT", "{told}");
     assert_eq!(told["data"]["distribution"]["target_subscribers"], json!(["ops"]));
+    let list = distributor.get("/distribution/list?data_type=report_distributed").await;
+    let id = list["distributions"][0]["distribution_id"].as_str().unwrap();
+    let status = distributor.get(&format!("/distribution/{id}/status")).await;
+    assert_eq!(status["priority"], "high", "{status}");
 
     // The page can read it later.
     let mut stream = distributor
