@@ -1,6 +1,7 @@
 //! Small builders for the unit tests of this crate.
 
 use std::collections::HashMap;
+use std::sync::LazyLock;
 
 use domain::delivery::Delivery;
 use domain::drone::Drone;
@@ -19,8 +20,9 @@ pub(crate) fn zones() -> ZonesConfig {
 
 /// The documented defaults, for policies that take one order after the other.
 pub(crate) fn rules() -> Rules {
-    let config: Config = try_parse_from(["dispatcher"]).unwrap();
-    let rules = config.rules();
+    // Property tests ask thousands of times, and parsing is slow.
+    static DEFAULTS: LazyLock<Rules> = LazyLock::new(|| try_parse_from::<Config>(["dispatcher"]).unwrap().rules());
+    let rules = DEFAULTS.clone();
     Rules {
         pace: Pace {
             charge_pct_per_sec: 5.0 / 0.375,

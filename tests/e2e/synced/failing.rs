@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use reqwest::Client;
 use serde_json::json;
 
 use super::disk::Disk;
@@ -105,8 +106,9 @@ async fn what_was_answered_survives_failing_syncs_and_a_power_cut() {
         std::fs::remove_file(&trace).expect("a trace");
 
         let store = start(&data, &[]);
+        let http = client();
         for (key, known) in known.iter_mut().flatten() {
-            let found = value(&store.url(), key).await;
+            let found = value(&http, &store.url(), key).await;
             assert!(
                 (known.answered..=known.tried).contains(&found),
                 "{key} has {found} of {known:?} after {round:?}"
@@ -192,8 +194,8 @@ async fn write(
 }
 
 /// The number stored under a key; 0 if there is none.
-async fn value(url: &str, key: &str) -> u64 {
-    let answer = send(client().get(format!("{url}/kv/{key}"))).await;
+async fn value(http: &Client, url: &str, key: &str) -> u64 {
+    let answer = send(http.get(format!("{url}/kv/{key}"))).await;
     match answer.status().as_u16() {
         404 => 0,
         200 => body(answer).await["value"]["data"]["n"].as_u64().expect("a number"),

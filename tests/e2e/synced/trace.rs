@@ -158,22 +158,27 @@ fn data(arguments: &str) -> Vec<u8> {
     arguments.get(first + 1..last).map(decoded).unwrap_or_default()
 }
 
-/// Replaces every `\xHH` by its byte.
+/// Replaces every `\xHH` by its byte. Traces have hundreds of megabytes, and only patterns are fast without optimisation.
 fn decoded(text: &str) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut parts = text.split("\\x");
-    bytes.extend(parts.next().unwrap_or_default().bytes());
-    for part in parts {
-        let byte = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        match byte {
-            Some(byte) => {
-                bytes.push(byte);
-                bytes.extend(part.bytes().skip(2));
-            }
-            None => bytes.extend(part.bytes()),
-        }
+    let mut bytes = Vec::with_capacity(text.len() / 4);
+    let mut rest = text.as_bytes();
+    loop {
+        let byte;
+        (byte, rest) = match rest {
+            [b'\\', b'x', high, low, tail @ ..] => (hex_digit(*high) << 4 | hex_digit(*low), tail),
+            [plain, tail @ ..] => (*plain, tail),
+            [] => return bytes,
+        };
+        bytes.push(byte);
     }
-    bytes
+}
+
+fn hex_digit(digit: u8) -> u8 {
+    match digit {
+        b'0'..=b'9' => digit - b'0',
+        b'a'..=b'f' => digit - b'a' + 10,
+        _ => panic!("strace writes no {:?} after \\x", char::from(digit)),
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Ways compared with those found by brute force, and with what every way must keep.
 
 use std::f64::consts::TAU;
+use std::sync::LazyLock;
 
 use proptest::prelude::{ProptestConfig, Strategy, any, prop, prop_assert, prop_assert_eq, prop_assume, proptest};
 use serde_json::json;
@@ -160,6 +161,9 @@ fn rounds(side: u32, corners: u32) -> NoFly {
     };
     NoFly::new((0..(side * side).min(32)).map(round).collect()).unwrap()
 }
+
+/// Few, many and the most zones. All cases share them, because the ways between their corners take long to find.
+static CROWDS: LazyLock<[NoFly; 3]> = LazyLock::new(|| [rounds(2, 6), rounds(4, 12), rounds(6, 8)]);
 
 /// The length of the way between two places outside, without anything that only makes it fast.
 fn plain_km(zones: &NoFly, from: Point, to: Point) -> f64 {
@@ -521,10 +525,10 @@ proptest! {
     /// Between places anywhere, on edges and corners, and from corner to corner.
     #[test]
     fn ways_are_as_long_as_without_what_makes_them_fast(
-        stars in stars(), crowd in prop::sample::select(vec![(2_u32, 6_u32), (4, 12), (6, 8)]),
+        stars in stars(), crowd in 0..CROWDS.len(),
         a in place(), b in place(), picks in prop::array::uniform4(0..256_usize), part in 0.0..1.0_f64,
     ) {
-        for zones in [stars, rounds(crowd.0, crowd.1)] {
+        for zones in [stars, CROWDS[crowd].clone()] {
             let corners: Vec<Point> = zones.zones().iter().flat_map(|zone| zone.vertices.iter().copied()).collect();
             let mut places = vec![a, b];
             if !corners.is_empty() {
