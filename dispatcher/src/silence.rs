@@ -16,7 +16,7 @@ use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC, Sign};
 
 use crate::fleet::{Change, DroneChange};
 
-/// Which part of `DRONE_LOST_SEC` counts at most between two voices.
+/// The largest share of `DRONE_LOST_SEC` that passes while the whole fleet is silent.
 pub const GAP_SHARE: f64 = 1.0 / 3.0;
 
 /// Heartbeats that a standing drone may miss.
@@ -36,10 +36,10 @@ pub struct Silence {
 struct Contact {
     sign: Sign,
     at_sec: f64,
-    /// Contact of since the last look at the fleet.
+    /// The drone gave a sign of life since the last look at the fleet.
     is_new: bool,
     was_lost: bool,
-    /// Contact of since it was lost.
+    /// The drone gave a sign of life since it was lost.
     is_back: bool,
 }
 

@@ -6,6 +6,7 @@
 //! | a drone is busy with a delivery that still waits | give it the delivery; with `SECURE=1` free the drone, which may have written that itself |
 //! | a delivery's drone does not hold it, before the pick-up | the delivery waits again |
 //! | the same with the parcel on board | the drone resumes it once its battery reaches the destination |
+//! | a delivery's drone is lost | the delivery waits again, or fails if the parcel is on board |
 //!
 //! An assignment under way looks like a contradiction for an instant. So only those that last for [`RECONCILE_GRACE_SEC`] are repaired, by CAS from
 //! records read afresh. Repairing twice, or while another dispatcher repairs, does no harm.

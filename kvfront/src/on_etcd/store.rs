@@ -73,7 +73,7 @@ impl Cells for Store {
                 key.is_data()
                     .then(|| RequestOp::put(layout.reversed(key), Bytes::new())),
             );
-            // A swap may wait in a paused member while its key is created, deleted and removed. It must not succeed then.
+            // A swap may wait in a paused member while its key is created, deleted, and its tombstone collected. It must fail then.
             vec![
                 Compare::absent(cell.clone()),
                 Compare::unchanged_since(layout.collected.clone(), read.revision),

@@ -440,7 +440,7 @@ impl Writer {
         }
     }
 
-    /// Commits a change of the clock mark only, see [`open::fence`].
+    /// Makes sure that no earlier failed commit can still take effect, see [`open::fence`].
     fn fence(&mut self) -> Result<(), CommitError> {
         self.roll_back();
         open::fence(&self.connection).map_err(|error| {

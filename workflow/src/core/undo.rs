@@ -1,4 +1,4 @@
-//! Compensation: undoes the effects of steps in reverse order.
+//! Compensation: undoes the effects of steps one at a time, the last completed first.
 
 use super::apply::Story;
 use super::document::{Compensation, Kind};

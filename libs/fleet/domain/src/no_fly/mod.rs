@@ -326,7 +326,7 @@ impl Checked {
         let plane = &self.map.plane;
         let (a, b) = (Xy::of(plane, from), Xy::of(plane, to));
         let (zone_a, zone_b) = (self.map.zone_of(a), self.map.zone_of(b));
-        // It is in there already; and out of it would only be a detour.
+        // Both are outside, or in the same zone. Leaving that zone would only be a detour.
         if zone_a == zone_b {
             return (None, None);
         }
