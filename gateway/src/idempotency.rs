@@ -1,7 +1,7 @@
 //! The entries of idempotency keys in the KV, and the removal of those that are more than a day old.
 //!
 //! An expired entry counts as absent (see [`crate::submit`]), so removal is not urgent. Every gateway goes
-//! through the entries page by page, again and again, and removes the expired ones. This way the end of a key
+//! through the entries page by page, again and again, and removes the expired ones. This way a key's expiry
 //! costs an order no write of its own. The sweep is slow, and speeds up only while it finds expired entries.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,7 +50,8 @@ impl IdempotencyEntry {
     }
 }
 
-/// A tenant's idempotency key as it is stored. Keys are trimmed, so none of the tenant `default` begins with a space.
+/// The stored form of a tenant's idempotency key. Other tenants' keys get a prefix that begins with a space. Keys are
+/// trimmed, so those of the tenant `default` cannot collide with them.
 pub(crate) fn of_tenant(tenant: &str, key: &str) -> String {
     if tenant == DEFAULT_TENANT {
         key.to_owned()
@@ -59,7 +60,7 @@ pub(crate) fn of_tenant(tenant: &str, key: &str) -> String {
     }
 }
 
-/// Whether valid entries from before `SECURE=1` may exist. Only then does a tenant's order need the extra read for one.
+/// Tracks whether valid entries from before `SECURE=1` may exist. Only then does a tenant's order need an extra read to look for one.
 #[derive(Debug)]
 pub(crate) struct OpenEntries {
     /// Unix seconds.
@@ -79,7 +80,7 @@ impl OpenEntries {
         !self.are_absent.load(Ordering::Relaxed) && now - self.started_at < REMEMBER_FOR.as_secs_f64()
     }
 
-    /// Goes through the entries until it finds such a one, or knows that there is none.
+    /// Scans until it finds a valid entry from before `SECURE=1`, or knows that there is none.
     pub(crate) async fn look(&self, kv: &Kv, now: f64) {
         let mut after = None;
         loop {

@@ -110,7 +110,7 @@ pub(crate) async fn run(kv: Kv, queue: IndexQueue, beat: Heartbeat, drained: Shu
                     not_before = Instant::now() + rest_after(begun.elapsed());
                     pause = FIRST_PAUSE;
                     beat.ok();
-                    // Ids that came meanwhile have also left a notification.
+                    // Ids that arrived meanwhile have left a notification, so the next round writes them.
                     break;
                 }
                 // Another gateway wrote first, and the writer has its list now: try again at once. After a
@@ -201,7 +201,7 @@ impl Writer {
             self.known = Some((list, version));
             return Ok(true);
         }
-        // After an unknown outcome `known` stays empty, so the next attempt reads what became of this one.
+        // After an unknown outcome `known` stays empty, so the next attempt reads the list to see whether this write took effect.
         match self
             .kv
             .cas_version(DELIVERIES_INDEX, version.as_ref(), &merged, None)
@@ -291,7 +291,7 @@ mod tests {
                 sleep(Duration::from_millis(1)).await;
             }
         };
-        // The list is known after the first, so that each further id is one write.
+        // The writer knows the list after the first id, so each further id costs one write.
         queue.push(ids([0])[0].clone());
         seen(0).await;
         fake.delay(took);
@@ -315,7 +315,7 @@ mod tests {
         for took_ms in 1..=1_000_u64 {
             let took = Duration::from_millis(took_ms);
             let (rest, share) = (rest_after(took), took.div_duration_f64(took + rest_after(took)));
-            // An id that comes right after a write waits for the rest and the next write: 100 ms in all.
+            // An id that arrives right after a write waits for the pause and the next write: at most 100 ms in all.
             assert!(
                 took_ms > 40 || rest + took <= Duration::from_millis(100),
                 "{took_ms} ms: {rest:?}"

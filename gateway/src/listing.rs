@@ -264,7 +264,7 @@ async fn filtered(
         }
     }
     let next = after.as_deref().and_then(|key| key.strip_prefix(prefix));
-    // It may be the id of another tenant's order.
+    // The cursor may be the id of another tenant's order, so a tenant gets it truncated.
     let next = next.map(|id| id.get(..CURSOR_CHARS).filter(|_| tenant.is_some()).unwrap_or(id));
     body(&items, Some(next))
 }

@@ -185,7 +185,7 @@ pub(crate) async fn record(
             counts = stats.refresh() => counts,
             () = shutdown.stopped() => return,
         };
-        // Without the KV this gateway's drones stand still. It leaves a gap, which another gateway may fill.
+        // Without the KV this gateway's drone positions are stale. It skips the frame, which another gateway may have recorded.
         let Ok(counts) = counts else { continue };
         match recording.push(at, every_sec(fleet_size), counts, &drones) {
             Ok(()) => beat.ok(),

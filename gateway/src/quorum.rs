@@ -28,9 +28,9 @@ pub(crate) struct Quorum(Coalesced<bool>);
 #[derive(Deserialize)]
 struct Cluster {
     quorum: usize,
-    /// etcd has none: every member holds every key.
+    /// Absent with etcd, where every member holds every key.
     ring: Option<Ring>,
-    /// While etcd has one, it takes no writes.
+    /// etcd's active alarms. It accepts no writes while there is one.
     #[serde(default)]
     alarms: Vec<String>,
     nodes: Vec<Node>,

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 pub(crate) const RETRY_FOR: Duration = Duration::from_millis(1_500);
 /// A request is answered within this, whatever the KV does.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_millis(2_000);
-/// A patient request is answered within this.
+/// A patient request ([`Budget::patient`]) is answered within this.
 pub(crate) const PATIENT_ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// Mean first pause between attempts. It doubles each time. Jitter of ±50 % separates racing requests.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
@@ -52,8 +52,8 @@ impl<'a> Budget<'a> {
         }
     }
 
-    /// A budget that starts now and lasts up to [`PATIENT_ANSWER_WITHIN`] as long as the KV is alive. When it
-    /// is not, the answer comes as soon as without patience.
+    /// A budget that starts now and lasts up to [`PATIENT_ANSWER_WITHIN`] as long as the KV is alive. If the KV is not
+    /// alive, the request fails as early as with a normal budget.
     pub(crate) fn patient(is_alive: &'a IsAlive<'a>) -> Self {
         Self {
             is_alive: Some(is_alive),
@@ -61,7 +61,7 @@ impl<'a> Budget<'a> {
         }
     }
 
-    /// Repeats `attempt` while it fails in a way that may pass, until it succeeds or the time is up.
+    /// Repeats `attempt` after transient errors, until it succeeds or the time is up.
     pub(crate) async fn run<T, F, Fut>(self, mut attempt: F) -> Result<T, RetryError>
     where
         F: FnMut() -> Fut,
@@ -210,7 +210,7 @@ mod tests {
             let (took, result) = patiently(ever, ever).await;
             assert!(result.is_err() && took > sec(8) && took <= sec(10), "{took:?}");
         }
-        // A dead KV: the answer comes as soon as without patience.
+        // With a dead KV, the answer comes as early as with a normal budget.
         let (took, result) = patiently(Duration::ZERO, ever).await;
         assert!(result.is_err() && took <= sec(2) + Duration::from_millis(1), "{took:?}");
         // The KV dies meanwhile.

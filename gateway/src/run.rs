@@ -240,7 +240,8 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     Ok(())
 }
 
-/// Starts the loops for ended orders that the settings ask for. The copier still needs the changes of orders.
+/// Starts the loops that archive and remove ended orders, as far as they are configured. The caller must pass changes
+/// of orders to the returned copier.
 fn start_history(
     config: &Config,
     app: &App,

@@ -43,7 +43,7 @@ fn tidied_path(path: &str) -> Option<String> {
     }
     let begun = format!("/{}", path.trim_start_matches('/'));
     let tidy = if begun.starts_with(KEYS_PATH) {
-        // The rest is a key, whose slashes count.
+        // The rest of the path is a key, whose slashes are significant.
         begun
     } else {
         let names: Vec<_> = begun.split('/').filter(|name| !name.is_empty()).collect();

@@ -151,7 +151,7 @@ async fn submit_where_allowed(
         && old.body_hash == stable_hash(canonical(order).as_bytes())
         && let Some(record) = find(app, budget, &old.id).await?
     {
-        // The order was placed before `SECURE=1`, when there were no tenants. It must not fly twice.
+        // The order was placed before `SECURE=1`, when there were no tenants. It must not be placed twice.
         return Ok(Accepted { record, first: false });
     }
     let key = key.map(|key| idempotency::of_tenant(&sender.tenant, &key));
@@ -160,7 +160,7 @@ async fn submit_where_allowed(
         .check_exchanged(&zones.bounds)
         .and_then(|()| order.check_no_fly(&zones.no_fly));
     if let Err(error) = is_allowed
-        // A repeat of an order that was accepted before the zone existed gets the same answer as ever.
+        // A repeat of an order that was accepted before the zone existed still gets its original answer.
         && valid_entry(app, budget, key.as_deref()).await?.is_none()
     {
         return Err(ApiError::invalid(error.to_string()).with("field", error.field));

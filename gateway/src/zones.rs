@@ -1,5 +1,4 @@
-//! The zone configuration. The copy in the KV counts. When it is missing or invalid, it is created from the
-//! settings.
+//! The zone configuration. The copy in the KV is authoritative. When it is missing or invalid, it is created from the settings.
 
 use std::sync::{Arc, PoisonError, RwLock};
 

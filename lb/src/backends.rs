@@ -199,7 +199,7 @@ impl Backends {
             match backend.health.state(now) {
                 State::Healthy if self.accepts_turn(backend, now) => return Some(Pick::of(backend, false)),
                 State::Healthy => returning = returning.or(Some(backend)),
-                // Another request may have just claimed it.
+                // The claim fails if another request has just taken the trial.
                 State::Due if self.claim(backend, now) => return Some(Pick::of(backend, true)),
                 State::Due | State::Skipped => {}
             }

@@ -99,7 +99,7 @@ pub(crate) async fn keep_checked<F, Fut>(
             let record = records.entry(backend.addr).or_default();
             record.note(answer.is_ok());
             match answer {
-                // Repeated in every round: earlier it may not have been allowed because too few gateways remained.
+                // Tried in every round, because an earlier attempt may have been refused when too few gateways remained.
                 Err(error) if record.bad >= checks.fall => backends.mark_unhealthy(backend, &error),
                 Ok(()) if record.good >= checks.rise => backends.mark_healthy(backend, Instant::now()),
                 _ => {}

@@ -60,8 +60,7 @@ impl Sink<'_, '_, '_> {
     ) -> Result<Answer, HeadError> {
         let clock = &self.watch.clock;
         loop {
-            // The rest of a request that is still being sent may never be read, and would be taken for the next
-            // request.
+            // If the request is still being sent, the connection must close: its unread rest would be taken for the next request.
             let closing = clock.is_stopping() || !progress.ended.get();
             match answer::read(self.input.data(), request, closing, cors, self.out) {
                 Ok(Some((length, answer))) => {

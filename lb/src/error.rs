@@ -172,7 +172,7 @@ mod tests {
         assert!(error.to_string().contains("127.0.0.1:8000") && error.to_string().contains("30 s"));
     }
 
-    /// The OpenAPI document belongs to the gateway, but its calls are answered here as well.
+    /// The OpenAPI document is the gateway's, but it must also list the errors that the load balancer returns for its calls.
     #[test]
     fn every_answer_is_in_the_document_of_the_api() {
         let document: Value = serde_json::from_str(include_str!("../../docs/openapi.json")).unwrap();

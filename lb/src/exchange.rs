@@ -51,7 +51,7 @@ enum SendOutcome {
     Ended(Outcome),
     /// The connection was dead before it took the request.
     Untouched(io::Error),
-    /// It may have arrived.
+    /// The connection broke, and the request may have arrived.
     Broken(String),
     /// The gateway has fallen silent, another one may answer, and the retry budget allows a retry.
     Silent,
@@ -150,7 +150,8 @@ impl Connection {
                         (self.timeout(backend, request), true)
                     }
                     SendOutcome::Broken(reason) => {
-                        // An idle connection may have been closed only because it was idle.
+                        // The failure of a reused connection does not count against the gateway, which may have closed
+                        // it for being idle.
                         if !reused {
                             broke_off();
                         }

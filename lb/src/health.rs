@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 
 use crate::limits::{EJECT_MAX, EJECT_MIN, RETURN_SHARE_MIN, SILENT_MAX};
 
-/// Stored in place of the end of a skip: the gateway is left out until its health checks succeed.
+/// A special value of `skipped_until_ms`: the gateway is left out until its health checks succeed.
 const UNHEALTHY: u64 = u64::MAX;
 
 /// Whether a gateway is skipped.
 #[derive(Debug)]
 pub(crate) struct Health {
     born: Instant,
-    /// Milliseconds since `born`; 0 = not skipped; [`UNHEALTHY`].
+    /// When the skip ends, in milliseconds since `born`. 0 = not skipped. May also be [`UNHEALTHY`].
     skipped_until_ms: AtomicU64,
     /// Since when the gateway has owed an answer, in milliseconds since `born`. 0 = it owes none.
     silent_since_ms: AtomicU64,
@@ -80,7 +80,7 @@ impl Health {
         let failures = self.failures.fetch_add(1, Ordering::Relaxed).min(16);
         let pause = EJECT_MIN.saturating_mul(1 << failures).min(EJECT_MAX);
         let until = self.ms(now + pause).max(1);
-        // Unless another request has just set the same time or a later one.
+        // The swap fails if another request has just set the same time or a later one.
         let _ = self
             .skipped_until_ms
             .compare_exchange(before, until, Ordering::Relaxed, Ordering::Relaxed);
@@ -179,7 +179,7 @@ impl Health {
 
     fn well(&self, now: Instant) {
         let until = self.skipped_until_ms.load(Ordering::Relaxed);
-        // Earlier requests may still be answered after the checks have left the gateway out.
+        // A late answer to an earlier request must not bring back a gateway that the health checks have left out.
         if until != 0 && until != UNHEALTHY {
             self.end_skip(until, now);
         }

@@ -50,7 +50,7 @@ pub(crate) struct Refusal {
     pub(crate) full_after_sec: u64,
 }
 
-/// Both limits. Without limits it takes no lock.
+/// Applies the rate limits. If none is set, it takes no lock.
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
     global: Option<Limit>,
@@ -241,7 +241,7 @@ mod tests {
                     }
                 }
             }
-            // Every stretch, not only the whole.
+            // The limit must hold in every interval, not only over the whole run.
             for (first, from) in passed.iter().enumerate() {
                 for (last, to) in passed.iter().enumerate().skip(first) {
                     let allowed = burst + rate * to.duration_since(*from).as_secs_f64();

@@ -1,4 +1,4 @@
-//! The retry budget limits how many requests are sent again.
+//! The retry budget limits how many requests are sent again. The module `exchange` decides which requests are repeated.
 //!
 //! In the long run at most a certain share of all requests is repeated, plus a few a second that are always allowed.
 //! Unused retries are saved for [`RETRY_WINDOW`]. So if a gateway dies, all its requests can be repeated, but gateways
@@ -48,7 +48,7 @@ impl RetryBudget {
         let window_sec = RETRY_WINDOW.as_secs_f64();
         let passed = now.saturating_duration_since(account.at).as_secs_f64() / window_sec;
         let fresh = requests.wrapping_sub(account.requests);
-        // Another worker may have counted more already.
+        // Another worker may have stored a higher count already. The difference then wraps around and counts as 0.
         let fresh = if fresh > usize::MAX / 2 { 0 } else { fresh };
         let kept = (-passed).exp();
         // The share that remains of retries earned evenly over this time. If no time has passed, all of them remain.

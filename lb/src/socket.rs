@@ -34,8 +34,8 @@ impl Socket {
         matches!(*self.0.borrow(), Stream::Tls(_))
     }
 
-    /// Whether nothing was received, not even the end. Usually needs no system call. If it returns false, a byte may have
-    /// been consumed, and the connection must be closed.
+    /// Whether nothing was received, not even the end of the stream. Usually needs no system call. If it returns false,
+    /// a byte may have been consumed, and the connection must be closed.
     pub(crate) fn is_quiet(&self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
         Pin::new(&mut self.half())

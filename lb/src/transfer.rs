@@ -56,7 +56,7 @@ pub(crate) async fn write_all(
         head = &head[of_head..];
         body = &body[written - of_head..];
     }
-    // TLS may have kept some of it.
+    // TLS may have buffered some of the data.
     let flush = watch.within(side, limit, |cx| unless_cut(watch, Pin::new(&mut *to).poll_flush(cx)));
     flush.await.unwrap_or_else(|Elapsed| Err(too_slow(limit)))
 }

@@ -8,8 +8,8 @@ use service::http::ApiError;
 
 use super::{Shared, json_answer};
 
-/// Requests that break something must have this header, so that nobody does it by accident. `service::door`
-/// keeps out pages of other sites.
+/// Requests that inject a failure must have this header, so that nobody sends one by accident. `service::door` keeps
+/// out pages of other sites.
 pub(crate) const HEADER: &str = "x-chaos";
 
 /// `GET /chaos`: the services that can be broken, and their state.

@@ -49,7 +49,7 @@ pub(crate) const KEYS_PATH: &str = "/cluster/keys/";
 #[derive(Debug)]
 pub(crate) struct ClusterView {
     fetcher: Fetcher,
-    /// For RabbitMQ and the switches of `CHAOS`, which have passwords of their own.
+    /// The client for RabbitMQ and the failure injection at `CHAOS_URL`, which have passwords of their own.
     foreign: Fetcher,
     kv_urls: Vec<String>,
     /// Index of the kvfront that answered last.
@@ -171,7 +171,7 @@ struct Shared {
     clock: Clock,
 }
 
-/// The routes of the cluster view; those that break things answer 404 without `CHAOS_URL`.
+/// The routes of the cluster view. The failure injection routes answer 404 without `CHAOS_URL`.
 pub(crate) fn routes(view: ClusterView, clock: Clock) -> Routes {
     let view = Arc::new(view);
     Routes::new()
@@ -182,7 +182,7 @@ pub(crate) fn routes(view: ClusterView, clock: Clock) -> Routes {
         .with_state(Shared { view, clock })
 }
 
-/// Only the routes that break things.
+/// Only the failure injection routes.
 pub(crate) fn only_switches(view: ClusterView, clock: Clock) -> Routes {
     let view = Arc::new(view);
     switches().with_state(Shared { view, clock })
@@ -240,7 +240,7 @@ fn explain_path(path: &str) -> Result<String, ApiError> {
         };
         refused.with("field", "key")
     })?;
-    // The public entrance shows only values that its API shows anyway. Other keys belong to the KV's own users.
+    // This route is public, so it shows only values that the API shows anyway. Other keys belong to the KV's own users.
     let is_public = key == keys::ZONES_CONFIG || keys::delivery_id(&key).or(keys::drone_id(&key)).is_some();
     let query = if is_public { "?values=true" } else { "" };
     // A colon is safe in a path, and most keys here contain one.

@@ -24,9 +24,9 @@ const RELOAD_PAUSE: Duration = Duration::from_millis(500);
 
 /// How often viewers get the state of the KV cluster.
 const CLUSTER_EVERY: Duration = Duration::from_secs(1);
-/// Longest wait for that state, retries included. The page takes four silent seconds for the death of the gateway.
+/// Longest wait for that state, retries included. After four seconds of silence the dashboard assumes that the gateway is dead.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The dispatchers' key expires while the KV is away. Afterwards they have this long to write it again.
+/// The dispatchers' liveness key expires during a KV outage. Afterwards they have this long to write it again.
 const DISPATCHER_GRACE: Duration = Duration::from_secs(3);
 
 /// Reads the state of the KV cluster, and whether a dispatcher runs, while there are viewers, until `shutdown`.

@@ -27,7 +27,7 @@ struct SnapshotEvent<D, O, C> {
     cluster: C,
 }
 
-/// Writes the events for `news`; `None` when there are no changes. Only the last event has the frame's own
+/// Writes the events for `changes`; `None` when there are no changes. Only the last event has the frame's own
 /// `id`. The others have the id of the frame `before`. So a client that is cut off between them gets the
 /// whole frame again, which does no harm: applying a change twice has the same result.
 pub(super) fn changes(changes: &Changes, at: f64, before: &str, id: &str) -> Option<Bytes> {
@@ -96,7 +96,7 @@ pub(super) fn of_tenant(frame: &[u8], tenant: &str) -> Bytes {
             };
             event(&mut out, kind, &json(&snapshot), id);
         } else if items.is_empty() {
-            // Clients see no event, but continue from here after a break.
+            // An id without data is no event, but a client that reconnects resumes from it.
             out.extend_from_slice(format!("id: {id}\n\n").as_bytes());
         } else {
             event(&mut out, kind, &json(&ChangesEvent { at, items: &items }), id);

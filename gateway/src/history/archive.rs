@@ -70,7 +70,7 @@ impl Archive {
         }))
     }
 
-    /// The record of an order that the KV lacks.
+    /// Reads the record of an order that is not in the KV.
     ///
     /// # Errors
     /// 503 while the database is away, unless the order would be too young to have left the KV.
@@ -168,7 +168,7 @@ fn is_uuid(id: &str) -> bool {
     Uuid::try_parse(id).is_ok_and(|uuid| uuid.to_string() == id)
 }
 
-/// Whether the columns can hold a record. Scripts may have written one that they cannot, and it must not fail its whole page.
+/// Whether a record fits the table's columns. Scripts may have written one that does not, and it must not fail the whole page.
 fn fits(record: &Record) -> bool {
     let text = record.text.get();
     let fits = is_uuid(&record.id)

@@ -16,7 +16,7 @@ use crate::clock::{Clock, id_at};
 use crate::idempotency::REMEMBER_FOR;
 
 const COPY_EVERY: Duration = Duration::from_secs(1);
-/// Records are also read again this often, so that a gap never means reading more than two days of them.
+/// Records are also read again at this interval, so that catching up after a gap never reads more than two days of records.
 const CATCH_UP_EVERY: Duration = Duration::from_hours(12);
 /// Maximum size of the queued records. Further ones are read from the KV later.
 const WAITING_MAX_BYTES: usize = 16 << 20;
@@ -48,7 +48,7 @@ impl Copier {
         }
     }
 
-    /// Notes that ends may have been missed.
+    /// Notes that the feed may have missed orders that ended.
     pub(crate) fn note_gap(&self) {
         self.waiting().has_gap = true;
     }

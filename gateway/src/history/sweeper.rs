@@ -57,7 +57,7 @@ impl Sweeper {
         while let Some(after) = next {
             let mut records;
             (records, next) = Record::page(&self.kv, &after).await?;
-            // Ids are in the order of placing, so no later order is due.
+            // Ids are sorted by creation time. Once an order is too young to be removed, all later ones are too.
             next = next.filter(|_| records.last().is_none_or(|last| last.placed_at < due_before));
             records.retain(|record| record.ended_at.is_some_and(|at| at < due_before));
             if let Some(archive) = &self.archive {
@@ -80,7 +80,7 @@ impl Sweeper {
         Ok(())
     }
 
-    /// The new version; `None` if another gateway was faster, or while a backup runs.
+    /// Saves `removed` and returns its new version. Returns `None` if another gateway wrote first, or while a backup runs.
     async fn save(&self, version: Option<&Version>, removed: &Removed) -> Result<Option<Version>, KvError> {
         if self.kv.get::<IgnoredAny>(keys::BACKUP_RUNNING).await?.is_some() {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Sweeps that race and die, beside gateways that count. `tests/e2e/history.rs` adds real processes and PostgreSQL.
+//! Sweeps race and crash while gateways count orders. `tests/e2e/history.rs` adds real processes and PostgreSQL.
 
 use std::sync::Arc;
 use std::task::Poll;

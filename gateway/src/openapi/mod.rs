@@ -36,7 +36,8 @@ mod tests {
     use crate::cluster::{self, ClusterView};
     use crate::{Config, page, routes};
 
-    /// Errors by which the load balancer answers in the gateway's place, besides those that every server has. A test of `lb` compares.
+    /// Error statuses that the load balancer may return instead of the gateway, besides those of every server. A test
+    /// in `lb` checks that the document has them.
     const LB_ERRORS: [u16; 6] = [413, 417, 429, 501, 502, 504];
 
     /// The document, made from the code.

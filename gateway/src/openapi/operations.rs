@@ -1,4 +1,4 @@
-//! What can be asked for, and what comes back.
+//! The API's operations and their responses.
 
 use domain::delivery::DeliveryStatus;
 use serde_json::{Value, json};

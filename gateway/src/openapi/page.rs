@@ -12,11 +12,11 @@ use service::http::openapi::fields;
 
 use super::DOCUMENT;
 
-/// Nothing but the style below, by its place; no script at all.
+/// The Content-Security-Policy: it allows only style sheets from this origin, and no scripts.
 const POLICY: &str =
     "default-src 'none'; style-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// Made once. A test compares the document with the code, so it can be read.
+/// The page, rendered once. The document always parses, because a test compares it with the code.
 static PAGE: LazyLock<Bytes> = LazyLock::new(|| page(&serde_json::from_str(DOCUMENT).unwrap_or_default()).into());
 
 /// `GET /docs`.
@@ -48,7 +48,7 @@ fn page(document: &Value) -> String {
     );
     write_contents(&mut out, document);
     out.push_str("<h2 id=\"errors\">Errors of any call</h2>\n<table><tbody>\n");
-    // `/health` has no errors of its own.
+    // `/health` has no errors of its own, so its errors are those of any call.
     let of_any = &document["paths"]["/health"]["get"]["responses"];
     for (status, response) in fields(of_any).filter(|(_, response)| is_error(response)) {
         write_response(&mut out, document, status, response);
@@ -189,7 +189,7 @@ fn write_schema(out: &mut String, schema: &Value) {
     out.push_str("</tbody></table>\n");
 }
 
-/// What a schema takes, in a few words of HTML.
+/// A short description of a schema's type, in HTML.
 fn kind(schema: &Value) -> String {
     if let Some(name) = name_of(schema) {
         return format!("<a href=\"#{0}\">{0}</a>", Escaped(name));

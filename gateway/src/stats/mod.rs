@@ -128,7 +128,7 @@ impl Stats {
         self.shared.get(|| self.refresh()).await
     }
 
-    /// The same for background loops. It does not begin an interval, so the next request need not wait.
+    /// Like [`Self::counts`], for background loops. It does not start a refresh interval, so the next request need not wait.
     pub(crate) async fn refresh(&self) -> Result<Counts, ApiError> {
         let mut tally = self.tally.lock().await;
         let refreshed = tally.refresh(&self.kv, (self.clock)(), || self.take_changes()).await;

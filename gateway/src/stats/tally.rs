@@ -78,7 +78,7 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// Brings the counts up to date with the news, and with what can be read now.
+    /// Updates the counts from the feed's changes and from reads of the KV.
     pub(super) async fn refresh(
         &mut self,
         kv: &Kv,
@@ -167,7 +167,7 @@ impl Tally {
         Ok(())
     }
 
-    /// Takes over what sweeps have removed, unless one is under way.
+    /// Adopts the counts of orders that sweeps have removed, unless a sweep is under way.
     async fn follow_removals(&mut self, kv: &Kv, now_sec: f64) -> Result<(), KvError> {
         let found = kv.get::<Removed>(REMOVED_DELIVERIES).await?;
         if let Some(Versioned {
@@ -182,7 +182,7 @@ impl Tally {
             if removed.is_sweeping(now_sec, SWEEP_SILENCE_SEC) {
                 return Ok(());
             }
-            // A part is counted as a whole.
+            // A part is counted as a whole, so the range is extended to the end of its last part.
             let through = self
                 .parts
                 .find(&through)

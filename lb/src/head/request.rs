@@ -89,7 +89,7 @@ pub(crate) struct Origin<'a> {
     pub(crate) door: &'a Door,
     /// The connection has TLS.
     pub(crate) is_tls: bool,
-    /// With `SECURE=1`: what makes the services believe lb about the client's address.
+    /// With `SECURE=1`: the proof that makes the services trust the client address that lb reports.
     pub(crate) proxy_proof: Option<&'a str>,
 }
 
@@ -98,7 +98,7 @@ pub(crate) struct Origin<'a> {
 struct BrowserHeaders<'b> {
     origin: Option<&'b [u8]>,
     site: Option<&'b [u8]>,
-    /// It asks for permission to use a method, to send these headers, and to reach a private network.
+    /// The request has `Access-Control-Request-Method`. The next two fields hold the other headers of a CORS preflight.
     asks_leave: bool,
     wanted_headers: Option<&'b [u8]>,
     wants_private: bool,
@@ -453,7 +453,7 @@ impl<'b> Writer<'_, 'b> {
             return Ok(());
         };
         if origin.proxy_proof.is_some() && page.site.is_some_and(|site| site.ends_with(b"-site")) {
-            // This passes the door of the services, and still tells them not to accept the cookie.
+            // This value passes the services' `door` check, but still tells them not to accept the cookie.
             header(self.out, "sec-fetch-site", b"same-site");
         }
         request.is_preflight = asked.is_preflight;

@@ -1,4 +1,4 @@
-//! lb before gateways that misbehave on command, and before clients that do. Every test has its own.
+//! Tests lb with gateways and clients that misbehave on purpose. Every test starts its own.
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 

@@ -93,18 +93,18 @@ impl fmt::Display for Topic {
     }
 }
 
-/// A message for programs that are not ours, with an exchange and queues of their own: see [`Rabbit::post`].
+/// A message for third-party programs, which have an exchange and queues of their own. See [`Rabbit::post`].
 #[derive(Debug, Clone, Copy)]
 pub struct Letter<'a> {
-    /// Where it goes. Empty: to the queue that `routing_key` names.
+    /// The target exchange. If empty, the message goes to the queue that `routing_key` names.
     pub exchange: &'a str,
-    /// By which the exchange chooses queues.
+    /// The key by which the exchange chooses queues.
     pub routing_key: &'a str,
-    /// By which receivers recognise repetitions.
+    /// The message id, by which receivers recognise duplicates.
     pub id: &'a str,
     /// What kind of message it is.
     pub kind: &'a str,
-    /// JSON
+    /// The body, in JSON.
     pub body: &'a [u8],
 }
 

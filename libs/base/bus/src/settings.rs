@@ -49,7 +49,7 @@ impl std::fmt::Debug for BrokerArgs {
 }
 
 impl BrokerArgs {
-    /// Adds the user and the password to each of `urls` that lacks them. They are those of brokers, or of a management API.
+    /// Adds the user and the password to each of `urls` that lacks them. The URLs name brokers or a management API.
     #[must_use]
     pub fn complete(&self, urls: &str) -> String {
         split(urls)

@@ -231,7 +231,7 @@ impl Drop for Broker {
             drop(watchdog.orders);
             wait_for(&mut watchdog.shell);
         }
-        // This remains if the broker was stopped.
+        // The directory still exists if the broker was stopped.
         let _ = fs::remove_dir_all(&self.directory);
     }
 }

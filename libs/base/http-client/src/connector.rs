@@ -29,7 +29,7 @@ impl Connector {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
-        // This divides the time among a name's addresses. It does not cover the look-up.
+        // hyper divides this timeout among a name's addresses. It does not cover the DNS lookup.
         tcp.set_connect_timeout(Some(options.connect_timeout));
         Self {
             tcp,

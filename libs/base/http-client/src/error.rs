@@ -20,7 +20,7 @@ pub enum Error {
 pub(crate) const NO_HANDSHAKE: &str = "no TLS handshake";
 
 impl Error {
-    /// Whether something listens there, but TLS did not come about.
+    /// Whether the server accepted the connection, but the TLS handshake failed.
     #[must_use]
     pub fn is_handshake(&self) -> bool {
         matches!(self, Self::Connect(why) if why.starts_with(NO_HANDSHAKE))

@@ -59,7 +59,7 @@ pub struct Options {
     pub connect_timeout: Duration,
     /// Longest time from the start of a request to the end of its answer.
     pub timeout: Duration,
-    /// For answers without an end: the timeout begins anew with each piece.
+    /// For endless streams: the timeout restarts with each piece of the body.
     pub is_streaming: bool,
     /// Idle connections kept per server.
     pub max_idle_connections: usize,

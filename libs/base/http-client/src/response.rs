@@ -103,7 +103,7 @@ impl Response {
     /// The whole body as JSON.
     ///
     /// # Errors
-    /// Like [`Self::bytes`], or it is no `T`.
+    /// Like [`Self::bytes`], or it cannot be parsed as a `T`.
     pub async fn json<T: DeserializeOwned>(self) -> Result<T, Error> {
         let body = self.bytes().await?;
         serde_json::from_slice(&body).map_err(|error| Error::Broken(format!("the answer cannot be read: {error}")))

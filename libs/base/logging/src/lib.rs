@@ -31,7 +31,7 @@ const SILENCED: [&str; 1] = ["lapin"];
 /// Sets up logging for the whole process. A second call changes nothing.
 ///
 /// # Errors
-/// When `LOG` is no filter.
+/// When `LOG` is not a valid filter.
 pub fn init(args: &CommonArgs) -> Result<(), SettingError> {
     init_to(args, std::io::stderr)
 }

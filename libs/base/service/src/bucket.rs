@@ -8,7 +8,7 @@ const RETRY_AFTER_MAX_SEC: f64 = 3600.0;
 /// A bucket's rate and size.
 #[derive(Debug, Clone, Copy)]
 pub struct Limit {
-    /// Tokens that are added.
+    /// Tokens added per second.
     pub rate_per_sec: f64,
     /// Tokens of a full bucket.
     pub burst: f64,

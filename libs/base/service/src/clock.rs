@@ -22,7 +22,7 @@ pub fn system_clock() -> WallClock {
     })
 }
 
-/// How wrong the clock is on purpose, in milliseconds, for clocks of another precision. Always 0 without debug assertions.
+/// The test offset of [`system_clock`] in milliseconds, for clocks of another precision. Always 0 without debug assertions.
 pub fn offset_ms() -> impl Fn() -> i64 + Send + Sync + 'static {
     #[cfg(debug_assertions)]
     return bent::offset_ms();

@@ -67,11 +67,11 @@ impl DoorArgs {
 /// An entry of `HOSTS`: a name, or the origin of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Known {
-    /// None: any.
+    /// `None` matches any scheme.
     scheme: Option<String>,
     /// In lower case.
     host: String,
-    /// None: any.
+    /// `None` matches any port.
     port: Option<u16>,
 }
 
@@ -97,7 +97,7 @@ impl Known {
         if host.is_empty() || !host.bytes().all(is_plain) || scheme.as_deref() == Some("") {
             return Err(EXPECTED.to_owned());
         }
-        // An origin without a port means its scheme's.
+        // An origin without a port has its scheme's default port.
         let port = port.or_else(|| scheme.as_deref().and_then(port_of));
         Ok(Self { scheme, host, port })
     }

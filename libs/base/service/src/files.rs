@@ -50,7 +50,7 @@ pub struct NewFile {
 }
 
 impl NewFile {
-    /// Begins it beside `path`.
+    /// Creates a temporary file beside `path`.
     ///
     /// # Errors
     /// What the system says.
@@ -58,7 +58,7 @@ impl NewFile {
         let mut unfinished = path.as_os_str().to_owned();
         unfinished.push(".new");
         let unfinished = Path::new(&unfinished);
-        // A crash may have left one.
+        // A crash may have left an unfinished file.
         match std::fs::remove_file(unfinished) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => create_private(unfinished)?,
@@ -70,7 +70,7 @@ impl NewFile {
         })
     }
 
-    /// Syncs it and gives it its name.
+    /// Syncs the file and renames it to its final path.
     ///
     /// # Errors
     /// What the system says.
@@ -139,7 +139,7 @@ pub fn rewrite(path: &Path) -> io::Result<()> {
             Err(error) => return Err(error),
         }
     }
-    // This syncs the length as well, which the failed sync may have been about.
+    // This also syncs the file's length, which the failed sync may have lost.
     file.sync_all()
 }
 

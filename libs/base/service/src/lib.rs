@@ -6,7 +6,7 @@
 //! - [`settings`]: each setting is an environment variable and a flag, checked at start. An error names the value and
 //!   what was expected.
 //! - [`auth`]: who sends a request, and what they may do. [`tls`]: certificates.
-//! - [`bucket`]: how many somebody may send.
+//! - [`bucket`]: a token bucket for rate limits.
 //! - [`secrets`]: settings that can come from files and are never shown.
 //! - [`door`]: what a browser may do here on behalf of other pages (`HOSTS`).
 //! - [`clock`]: wall-clock time, passed to the code that depends on it.

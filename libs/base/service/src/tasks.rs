@@ -70,7 +70,7 @@ impl Readiness {
         self.status == "ready"
     }
 
-    /// The body of `/ready`. Errors name addresses and files, so only some may see the checks.
+    /// The body of `/ready`. The checks are included only if `with_checks` is set, because their errors name addresses and files.
     #[must_use]
     pub fn json(&self, with_checks: bool) -> String {
         if with_checks {
@@ -80,7 +80,7 @@ impl Readiness {
         }
     }
 
-    /// The status of answers that tell it.
+    /// The HTTP status: 200 if ready, otherwise 503.
     #[must_use]
     pub fn status_code(&self) -> StatusCode {
         if self.is_ready() {

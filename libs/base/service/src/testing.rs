@@ -40,7 +40,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a service and waits until it is ready. What it says is printed.
+    /// Starts a service and waits until it is ready. Its output is printed.
     ///
     /// # Panics
     /// If it does not start.
@@ -67,7 +67,7 @@ impl Process {
         Self { child, url }
     }
 
-    /// Ends it in the middle of everything.
+    /// Kills the process without a graceful stop.
     ///
     /// # Panics
     /// If it has ended already.

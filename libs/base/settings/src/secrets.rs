@@ -19,7 +19,7 @@ const FILE_SUFFIX: &str = "_FILE";
 /// The replacement for a password.
 const HIDDEN: &str = "***";
 
-/// The one file that may hold bytes that are no text.
+/// The variable for the only secret file that may hold binary data.
 const RANDOM_BYTES_VARIABLE: &str = "SECRET_FILE";
 
 /// Shortest secret of an installation, in bytes.
@@ -28,7 +28,7 @@ pub const RANDOM_BYTES_MIN: usize = 32;
 /// How our API keys, session cookies and log-in links begin.
 pub const KEY_PREFIX: &str = "dd_";
 
-/// Longer words with that beginning are taken for keys. Real ones have more than 80 characters.
+/// Longer words with that prefix are treated as keys. Real keys have more than 80 characters.
 const KEY_MIN_CHARS: usize = 48;
 
 /// A secret setting, which `Debug` does not show.
@@ -205,7 +205,7 @@ fn password(url: &str) -> Option<(&str, &str)> {
     (!is_port && !in_path).then_some((user, host))
 }
 
-/// A path for a log. The last part of a workflow's callback URL is its only proof, and is left out.
+/// The path as it may be logged. The token at the end of a workflow's callback URL is its only credential, so it is left out.
 #[must_use]
 pub fn without_callback_token(path: &str) -> &str {
     let call_and_token = path

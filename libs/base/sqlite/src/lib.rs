@@ -31,7 +31,7 @@ pub fn connect(path: &Path, flags: OpenFlags, statements: usize) -> rusqlite::Re
     Ok(connection)
 }
 
-/// Makes a connection that writes durable: with a write-ahead log, and a sync in every commit.
+/// Makes a connection's writes durable, with a write-ahead log, and a sync in every commit.
 ///
 /// # Errors
 /// What SQLite says.
@@ -45,7 +45,7 @@ pub fn make_durable(connection: &Connection) -> rusqlite::Result<()> {
     connection.pragma_update(None, "journal_size_limit", LOG_KEEP_BYTES)
 }
 
-/// Copies the whole log into the database and empties it, unless somebody reads it. Returns whether it is empty.
+/// Copies the whole log into the database and empties the log, unless a reader is using it. Returns whether the log is empty.
 ///
 /// # Errors
 /// What SQLite says.

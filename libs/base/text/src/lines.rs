@@ -30,7 +30,7 @@ impl<'a> Line<'a> {
     /// The line as text.
     ///
     /// # Errors
-    /// When it is no UTF-8.
+    /// When it is not UTF-8.
     pub fn text(&self) -> Result<&'a str, TextError> {
         std::str::from_utf8(self.bytes).map_err(|_| TextError::NotUtf8 {
             line: self.number,
@@ -72,7 +72,7 @@ impl<R: BufRead> Lines<R> {
     /// The next line; `None` at the end.
     ///
     /// # Errors
-    /// What the stream has.
+    /// If reading the stream fails.
     pub fn next_line(&mut self) -> io::Result<Option<Line<'_>>> {
         self.line.clear();
         let (mut is_cut, mut is_any) = (false, false);

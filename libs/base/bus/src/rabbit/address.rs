@@ -5,13 +5,13 @@ use service::secrets::hide_passwords;
 
 use crate::limits::HEARTBEAT_SEC;
 
-/// RabbitMQ's own, and that of `compose.yml`.
+/// The default passwords of RabbitMQ and of `compose.yml`.
 pub const DEFAULT_PASSWORDS: [&str; 2] = ["guest", "drone"];
 
 /// Why a broker's URL cannot be used. Messages never show the password.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// A closed installation must not leave its broker open.
+    /// `SECURE=1` is set, but the broker still has a default password.
     #[error(
         "SECURE=1 does not accept the broker's default password: give the broker's user another one, and put it into the URL, RABBIT_PASS_FILE or RABBIT_PASS"
     )]

@@ -62,7 +62,7 @@ async fn close_after<Fut: Future>(rabbit: Arc<Rabbit>, work: impl FnOnce(Arc<dyn
     result
 }
 
-/// Runs a service as a program of its own does: with a bus over the broker of its settings.
+/// Runs a service as a standalone program, with a bus over the broker that its settings name.
 pub fn serve_with_rabbit(
     rabbit_url: &str,
     broker: &BrokerArgs,
@@ -138,7 +138,7 @@ impl Rabbit {
     /// Like [`Rabbit::connect`], with a program's settings, and its certificates for `amqps://`.
     ///
     /// # Errors
-    /// The URL or a certificate cannot be used, or `SECURE=1` meets a default password.
+    /// The URL or a certificate cannot be used, or the password is a default one under `SECURE=1`.
     pub fn connect_secured(
         url: &str,
         broker: &BrokerArgs,
@@ -188,7 +188,7 @@ impl Rabbit {
         self.shared.closed.cancelled().await;
     }
 
-    /// Publishes a message for others than our own services. Nothing is declared. Returns once the broker has stored it
+    /// Publishes a message for third-party programs. Nothing is declared. Returns once the broker has stored it
     /// in at least one queue.
     ///
     /// # Errors

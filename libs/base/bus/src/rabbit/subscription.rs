@@ -165,7 +165,7 @@ impl ConsumerTask {
             )),
         };
         if let Some(signal) = self.attached.take() {
-            // Nobody may be waiting for it any more.
+            // The caller may have stopped waiting.
             let _ = signal.send(());
         }
         match attached {

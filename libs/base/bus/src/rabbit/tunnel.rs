@@ -25,6 +25,6 @@ pub(super) async fn open(broker: &AMQPAuthority, tls: &Tls) -> io::Result<TcpStr
             tracing::info!(%error, "TLS with the broker ended");
         }
     });
-    // lapin takes only this type. It reads, writes and shuts down, which any stream socket can.
+    // lapin accepts only a `TcpStream`. It only reads, writes and shuts down, so any stream socket works.
     TcpStream::from_std(OwnedFd::from(lapins.into_std()?).into())
 }

@@ -28,7 +28,7 @@ pub const COORDINATOR: &str = "kvfront";
 /// The future answer to a request.
 pub type Answer = Pin<Box<dyn Future<Output = Response> + Send>>;
 
-/// What answers a request that is let in.
+/// The handler for a request that the guard admits.
 pub type Next = Box<dyn FnOnce(Request) -> Answer + Send>;
 
 /// Stands in front of every handler of a server that asks for keys or certificates.

@@ -13,7 +13,7 @@ use super::roles::{Right, Role};
 use super::tenant::DEFAULT_TENANT;
 use crate::http::ApiError;
 
-/// Everybody in an open installation.
+/// The identity of every sender in an open installation.
 static ANYBODY: LazyLock<Identity> = LazyLock::new(|| Identity {
     id: DEFAULT_TENANT.to_owned(),
     name: DEFAULT_TENANT.to_owned(),
@@ -65,7 +65,7 @@ impl Principal {
     /// Refuses a sender without the right.
     ///
     /// # Errors
-    /// 403, with the roles that would do.
+    /// 403, with the roles that grant the right.
     pub fn need(&self, right: Right) -> Result<(), ApiError> {
         if self.may(right) {
             return Ok(());

@@ -161,7 +161,7 @@ fn after_subcommands_too(arg: Arg) -> Arg {
 }
 
 impl ClientArgs {
-    /// What the program shows to servers.
+    /// The key and the certificate that the program presents to servers.
     ///
     /// # Errors
     /// The key or a file cannot be used.

@@ -109,7 +109,7 @@ impl IntoResponse for ApiError {
             );
         }
         let mut response = (self.status, *self.headers.clone(), axum::Json(self.body())).into_response();
-        // For services whose errors have another form.
+        // The error is attached so that services with another error format can rewrite the response.
         response.extensions_mut().insert(self);
         response
     }

@@ -1,4 +1,4 @@
-//! Extractors whose errors name the wrong field, in the common error format.
+//! Extractors whose errors name the invalid field, in the common error format.
 
 use std::borrow::Cow;
 
@@ -232,7 +232,7 @@ mod tests {
         for (packed, body, max, status) in [
             (packed(&header("br")), &b"{}"[..], 100, 415),
             (Packed::Gzip, gzip, 0, 415),
-            // Without the header, too.
+            // gzip is refused even without the header.
             (Packed::No, gzip, 0, 415),
             (Packed::Gzip, gzip, 100, 400),
         ] {

@@ -69,7 +69,7 @@ where
             if response.status() == StatusCode::SWITCHING_PROTOCOLS
                 && let Some(next) = response.extensions_mut().remove()
             {
-                // It is the connection's last answer.
+                // This is the connection's last HTTP answer, so `upgrade` is set only once.
                 drop(upgrade.set(next));
             }
             match origin {

@@ -40,7 +40,7 @@ impl<S> RefusalRewriter<S> {
 
     /// Whether these bytes are a refusal, which is then held back.
     fn keeps(&mut self, written: &[u8]) -> bool {
-        // The status excludes most answers.
+        // The first digit of the status rules out most answers cheaply.
         if self.refused.is_none() && written.get(9) == Some(&b'4') && written.starts_with(b"HTTP/1.") {
             self.refused = bare_refusal(written);
         }

@@ -85,7 +85,7 @@ impl Server {
             }))
     }
 
-    /// The same behind short cuts, the busiest first. Each needs the right of its route.
+    /// Like [`Self::router`], with short cuts in front, the busiest first. Each short cut requires the right of its route.
     #[must_use]
     pub fn with_short_cuts(self, routes: Routes, short_cuts: Vec<ShortCut>) -> ShortCuts {
         let guarded = |short_cut: ShortCut| match &self.guard {

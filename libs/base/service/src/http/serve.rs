@@ -462,7 +462,8 @@ mod tests {
         shutdown.stop();
     }
 
-    /// Many clients send a body after its head. A proxy would give the same connection to another client.
+    /// Many clients send the body later than the head. Unless the answer announces the close, a proxy would reuse the
+    /// connection for another client.
     #[tokio::test]
     async fn an_answer_before_the_body_says_that_the_connection_ends() {
         let shutdown = Shutdown::new();
@@ -523,7 +524,7 @@ mod tests {
         let head = format!("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n", 40 << 20);
         client.write_all(head.as_bytes()).await.unwrap();
         let body = vec![b'x'; 40 << 20];
-        // A byte too much: the server refuses it, and has nothing unread.
+        // One byte over the limit: the server refuses the body with no data left unread.
         let (taken, rest) = body.split_at((2 << 20) + 1);
         client.write_all(taken).await.unwrap();
         let mut answer = vec![0; 12];
