@@ -1,4 +1,4 @@
-//! All members. Calls go to the leader, which saves a hop, or else to any member that has one.
+//! All members. Calls go to the leader, which saves a hop, or else to any member that knows a leader.
 
 use std::time::{Duration, Instant};
 
@@ -59,7 +59,7 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until the first member was asked for its clock.
+    /// Waits until one member's request for quota and clock has ended, successfully or not.
     pub async fn measured(&self) {
         let _ = self
             .health

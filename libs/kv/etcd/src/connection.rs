@@ -23,7 +23,7 @@ const MESSAGE_MAX_BYTES: usize = 48 << 20;
 /// gRPC's prefix of a message: a flag for compression, and the length.
 const PREFIX_BYTES: usize = 5;
 
-/// How to get in. The default is plain HTTP/2 without a user.
+/// TLS and login settings. The default is plain HTTP/2 without a user.
 #[derive(Clone, Default)]
 pub struct Security {
     /// For members that speak TLS.
@@ -56,7 +56,7 @@ impl Connection {
         let mut connection = connected.map_err(|error| Error::Unreachable(format!("{address}: {error}")))?;
         if let Some((name, password)) = security.login.clone() {
             let answer = match connection.call(&AuthenticateRequest { name, password }).await {
-                // So the user can be set before `etcdctl auth enable`.
+                // This lets an operator configure the user before running `etcdctl auth enable`.
                 Err(error) if error.says("authentication is not enabled") => return Ok(connection),
                 answer => answer?,
             };
@@ -180,7 +180,7 @@ impl Answers {
         }
     }
 
-    /// False at a successful end.
+    /// Reads the next chunk into the buffer. Returns false when the call has ended successfully.
     async fn read_more(&mut self) -> Result<bool, Error> {
         if let Some(chunk) = self.body.data().await.transpose()? {
             self.body.flow_control().release_capacity(chunk.len())?;

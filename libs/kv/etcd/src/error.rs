@@ -19,7 +19,7 @@ pub enum Error {
     Status {
         /// gRPC's code.
         code: u8,
-        /// The member's words.
+        /// The member's error message.
         message: String,
     },
     /// The answer is longer than this client reads.
@@ -42,7 +42,7 @@ impl Error {
         self.says("database space exceeded")
     }
 
-    /// etcd's errors differ only in their words.
+    /// Whether the error message contains this text. Many of etcd's errors differ only in their messages.
     pub(crate) fn says(&self, words: &str) -> bool {
         matches!(self, Self::Status { message, .. } if message.contains(words))
     }

@@ -35,7 +35,7 @@ pub struct Health {
     pub quota_bytes: Option<u64>,
     /// A reading of its clock, to the second, and when it was taken.
     pub clock: Option<(SystemTime, Instant)>,
-    /// It was asked for these two.
+    /// Whether the member was asked for its quota and clock at least once.
     pub is_measured: bool,
 }
 

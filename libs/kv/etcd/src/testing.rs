@@ -30,7 +30,7 @@ pub struct Member {
     pub client: SocketAddr,
     /// Where it listens for other members.
     pub peer: SocketAddr,
-    /// Where they look for it. A test may put a proxy there before the start.
+    /// The address that other members connect to. A test may put a proxy there before the start.
     pub advertised: SocketAddr,
     process: Option<Child>,
     /// Bound without listening, so that the system gives the ports to nobody else.
@@ -116,7 +116,7 @@ impl Etcd {
     /// Runs `etcdctl` and returns its output.
     ///
     /// # Errors
-    /// What it has said.
+    /// Its error output, if it fails.
     pub fn control(&self, words: &[&str]) -> Result<String, String> {
         let output = Command::new("etcdctl")
             .args(["--endpoints", &self.endpoints()])

@@ -97,7 +97,7 @@ impl BatchOp {
     }
 }
 
-/// All fields of all operations, each read when it is known whether it is wanted.
+/// The fields of all operations. Most stay raw JSON until `op` shows whether they are needed.
 #[derive(Deserialize)]
 struct Fields {
     op: Kind,
@@ -134,7 +134,7 @@ enum Kind {
     Unlock,
 }
 
-/// A field, named when it cannot be read.
+/// Parses a field. An error includes the field's name.
 fn field<T: DeserializeOwned, E: Error>(name: &'static str, raw: Option<Box<RawValue>>) -> Result<Option<T>, E> {
     let read = |raw: Box<RawValue>| serde_json::from_str(raw.get());
     raw.map(read)

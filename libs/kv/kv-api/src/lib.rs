@@ -159,7 +159,7 @@ impl Version {
     /// The ballot behind the version.
     ///
     /// # Errors
-    /// When the text is no version of ours.
+    /// If the text is not a valid version.
     pub fn ballot(&self) -> Result<Ballot, register::ballot::ParseBallotError> {
         self.0.parse()
     }
@@ -213,7 +213,7 @@ pub fn write_json_text(out: &mut Vec<u8>, text: &str) {
         out.extend_from_slice(text.as_bytes());
         out.push(b'"');
     } else {
-        // A text can be written, and so can memory.
+        // Serializing a string into a `Vec` cannot fail.
         let _ = serde_json::to_writer(out, text);
     }
 }
@@ -323,7 +323,7 @@ pub struct LockAnswer {
     /// When the lock (the caller's, or the one in the way) ends, Unix seconds.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub expires_at: Option<f64>,
-    /// Seconds left; holders count from before they asked.
+    /// Seconds left. A holder should count them from before it sent the request.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub expires_in_sec: Option<f64>,
     /// Proves who holds it.
@@ -395,7 +395,7 @@ pub struct WatchQuery {
     /// Only keys that start with this; all when empty.
     #[serde(default)]
     pub prefix: String,
-    /// The `id` of the last event that was got; from now on when not given. The header `Last-Event-ID` means the same.
+    /// The `id` of the last event received; from now on when not given. The header `Last-Event-ID` means the same.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub after: Option<String>,
 }
@@ -407,7 +407,7 @@ pub struct WatchChange {
     pub key: String,
     /// Its new value; null when it was deleted, or has ended.
     pub value: Box<RawValue>,
-    /// The version of the change. Of one key, versions as text order like its changes.
+    /// The version of the change. The versions of one key, compared as text, are in the order of its changes.
     pub version: Version,
     /// The key is gone.
     pub deleted: bool,

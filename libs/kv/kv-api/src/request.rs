@@ -26,7 +26,7 @@ impl RequestName {
     /// Where a hyphen stands in the text.
     const HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
-    /// A name for a change that is first sent now. `random` should be just that.
+    /// A name for a change that is first sent now. `random` supplies its random bits.
     #[must_use]
     pub const fn new(now_unix_ms: u64, random: u128) -> Self {
         let fixed = (now_unix_ms as u128) << 80 | Self::VERSION << 76 | Self::VARIANT << 62;
@@ -40,10 +40,10 @@ impl RequestName {
         (self.0 >> 80) as u64
     }
 
-    /// The name as states remember it: from all bits, because some generators count where others are random.
+    /// The id that lineages store. It hashes all bits, because some UUID generators use a counter in place of random bits.
     #[must_use]
     pub fn id(&self) -> RequestId {
-        // 0 names nobody.
+        // 0 is reserved for `RequestId::NOBODY`.
         RequestId(stable_hash(&self.0.to_be_bytes()).max(1))
     }
 

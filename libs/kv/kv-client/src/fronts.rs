@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// A kvfront that owes an answer, and gives none to any call for this long, counts as silent. One that is only slow is not left for
-/// that: under overload all are slow, and each change makes the watches start again.
+/// A kvfront counts as silent if a call is pending and no call to it ends for this long. The client does not leave one that is merely slow:
+/// under overload all are slow, and each switch restarts the watches.
 const SILENT_AFTER: Duration = Duration::from_millis(750);
 /// For this long a silent kvfront counts as worse than one that answers 503.
 const AVOID_FOR: Duration = Duration::from_secs(5);
@@ -90,7 +90,8 @@ impl Fronts {
         self.choice.send_modify(|choice| self.leave(choice, front, AVOID_FOR));
     }
 
-    /// Moves on to the next kvfront that has not been silent lately. Without one, `avoid_for` decides about the one that was silent first.
+    /// Moves on to the next kvfront that has not been silent lately. If all others have been, it moves to the one whose silence is oldest,
+    /// provided that was at least `avoid_for` ago.
     fn leave(&self, choice: &mut Choice, front: usize, avoid_for: Duration) {
         let others = (1..self.urls.len()).map(|step| (front + step) % self.urls.len());
         let next = others.min_by_key(|&other| choice.silent_at[other].filter(|at| at.elapsed() < AVOID_FOR));
@@ -107,7 +108,7 @@ impl Fronts {
         }
     }
 
-    /// Waits until calls have left `front` for a silence after `since`.
+    /// Waits until the client has left `front`, and has found it silent after `since`.
     pub(crate) async fn left(&self, front: usize, since: Instant) {
         let is_left = |choice: &Choice| choice.current != front && choice.silent_at[front] > Some(since);
         // The sender lives as long as `self`.

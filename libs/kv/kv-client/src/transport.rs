@@ -51,7 +51,7 @@ pub(crate) struct Answer {
 #[derive(Debug)]
 pub(crate) struct Transport {
     http: Client,
-    /// For answers without an end.
+    /// The client for streaming answers, which have no overall time limit.
     streams: Client,
     pub(crate) fronts: Fronts,
     options: Options,

@@ -99,7 +99,7 @@ impl Cluster {
                 match action {
                     Action::Done(Outcome::Answered { answer, .. }) => return answer,
                     Action::Done(other) => panic!("{other:?}"),
-                    // Nobody is ever late.
+                    // Nodes answer at once, so no timer is needed.
                     Action::Wake { .. } => {}
                     Action::Send { round, rank, request } => {
                         let reply = ask(&mut records[rank], &request);
@@ -142,7 +142,7 @@ fn main() {
         });
     });
     group.bench_function("cas-create", |bencher| {
-        // More than the coordinator remembers: when a key's turn comes again, it is as new as its nodes then are.
+        // More than the coordinator remembers: when a key is used again, the coordinator has forgotten it.
         let keys = 2 * MemoryLimits::default().entries;
         let (mut cluster, mut number) = (Cluster::new(keys), 0);
         bencher.iter(|| {

@@ -1,7 +1,7 @@
 //! The node's side of the protocol: a pure decision per request.
 //!
-//! [`decide`] is given what the node holds of the key and the node's floor, and says what to answer and what to change. The shell around
-//! it makes the change durable *before* the answer leaves, and gives each request what the request before it left.
+//! [`decide`] is given what the node holds of the key and the node's floor, and says what to answer and what to change. The caller makes
+//! the change durable *before* it sends the answer, and ensures that each request sees the changes of all earlier ones.
 //!
 //! Invariants it keeps, for every order, repetition and loss of requests:
 //! - `promised` and `accepted` of a record never fall, and the node's floor never falls.
@@ -39,8 +39,8 @@ pub enum Change {
 
 /// Decides one request to a node that may not vote, or not on this key. `record` is what it holds of the key, `floor` its floor.
 ///
-/// A node that is being filled after the loss of its disk has broken its promises: of a key it holds only what was chosen after it began
-/// anew, and until it holds that, its answers do not count.
+/// A node that is being filled after the loss of its disk has forgotten its promises. Its answers for a key count only once it holds a
+/// state that was chosen after the filling began.
 #[must_use]
 pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, request: &Request) -> Decision {
     let above = match standing {
@@ -55,7 +55,7 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
     };
     match request {
         _ if record.is_some_and(|record| record.accepted > above) => decide(record, floor, request),
-        // Chosen by others after it began anew: as good as any replica's. What it held before is not, promises included.
+        // The others chose this state after the filling began, so it is valid. The node's older record is discarded, promise included.
         Request::Install { ballot, state } if *ballot > above => install(None, floor.max(above), *ballot, state),
         _ => Decision::failed("this node's disk was lost, and this key has not been filled from the others yet"),
     }
@@ -110,7 +110,7 @@ pub fn held(record: Option<&Record>, floor: Ballot) -> Held {
             floor,
         };
     };
-    // While nothing is accepted, the floor of the time the record was made stands for what may have been dropped before.
+    // A record without an accepted state reports the floor from when it was created. That floor bounds what was dropped before.
     let floor = if record.accepted.is_zero() && !bites(Tooth::FloorClearedByPromise) {
         record.floor
     } else {
@@ -175,7 +175,7 @@ fn accept(record: Option<&Record>, floor: Ballot, proposal: &Proposal<'_>) -> De
 fn store(mut record: Record, proposal: &Proposal<'_>) -> Decision {
     record.accepted = proposal.ballot;
     record.state = Some(proposal.state.clone());
-    // A node need not grant what is asked for with the first accept: the worlds of two teeth.
+    // The protocol lets a node decline the reservation of a first accept. Two teeth need nodes that do so.
     let grants = !bites(Tooth::ReservationNotGranted) && !bites(Tooth::ReservationByRepetition);
     let reserve = proposal.reserve.filter(|_| grants);
     record.promised = record.promised.max(proposal.ballot).max(reserve.unwrap_or_default());
@@ -187,8 +187,7 @@ fn store(mut record: Record, proposal: &Proposal<'_>) -> Decision {
     }
 }
 
-/// The same message once more. Applying it twice is applying it once. A reservation may be granted only now, while no higher ballot was
-/// promised in the meantime.
+/// Handles a repeated accept, which is idempotent. It may still grant the reservation, unless a higher ballot was promised meanwhile.
 fn accept_again(record: &Record, proposal: &Proposal<'_>) -> Decision {
     if record.state.as_ref() != Some(proposal.state) {
         return Decision::only(Reply::Corrupt {
@@ -243,7 +242,8 @@ fn forget(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     remove(record, floor, bites(Tooth::ForgetWithoutFloor))
 }
 
-/// A node without an accepted state refuses everything up to `ballot` from now on. A promise is not enough for that: an install passes it.
+/// A node without an accepted state refuses everything up to `ballot` from now on. A promise is not enough for that: an install ignores
+/// promises.
 fn retire(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let Some(record) = record else {
         let change = if floor < ballot {

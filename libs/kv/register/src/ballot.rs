@@ -143,7 +143,7 @@ impl fmt::Display for Ballot {
     }
 }
 
-/// A text that is no ballot.
+/// The text is not a valid ballot.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a version is two groups of 16 hexadecimal digits joined by '-', not {0:?}")]
 pub struct ParseBallotError(String);
@@ -225,7 +225,7 @@ impl Clock {
         }
     }
 
-    /// A new ballot that is also above `other` (learnt from a refusal). A refusal that lies beyond the skew bound is not followed.
+    /// A new ballot that is also above `other` (learnt from a refusal). Fails if `other` is beyond the skew bound.
     pub fn ballot_above(&mut self, other: Ballot, now_unix_ms: u64) -> Result<Ballot, SkewError> {
         self.observe(other.time, now_unix_ms)?;
         Ok(self.ballot(now_unix_ms))

@@ -82,7 +82,7 @@ impl Command {
         )
     }
 
-    /// True for a change whose outcome does not depend on the time at which it is made: none of locks and none that sets an end.
+    /// True for a change whose outcome does not depend on the time at which it is made: it is not a lock command and sets no expiry.
     #[must_use]
     pub fn is_timeless_change(&self) -> bool {
         matches!(
@@ -203,7 +203,7 @@ struct Holder {
 pub fn apply(command: &Command, current: Option<&State>, ballot: Ballot, request: RequestId) -> Applied {
     let now_ms = ballot.time.unix_ms();
     let expired = current.filter(|state| state.is_expired(now_ms));
-    // An ended value is nothing, and saying so needs a tombstone to be committed even if the command itself changes nothing.
+    // An expired value counts as absent. Reporting that requires a committed tombstone, even if the command itself changes nothing.
     let live = current.filter(|state| state.value.is_some() && expired.is_none());
     let context = Context {
         current,
@@ -214,7 +214,7 @@ pub fn apply(command: &Command, current: Option<&State>, ballot: Ballot, request
     };
     let mut applied = context.apply(command);
     if applied.next.is_none() && expired.is_some() {
-        // Of a command that changes nothing itself, the lineage must not say that it was made.
+        // The lineage must not record the id of a command that changed nothing itself.
         let request = if applied.answer.tells_of_a_change() {
             request
         } else {
@@ -225,8 +225,8 @@ pub fn apply(command: &Command, current: Option<&State>, ballot: Ballot, request
     applied
 }
 
-/// What a change is refused with on this state, at whatever time; none when it is not refused, when the change or the state depends on
-/// time, or when the state was made by the very request.
+/// The refusal that `command` gets on this state at any time. None if the command is not refused, if the command or the state depends on
+/// time, or if this request is already in the state's lineage.
 #[must_use]
 pub fn timeless_refusal(command: &Command, state: &State, request: RequestId) -> Option<Answer> {
     let timeless = command.is_timeless_change() && state.expires_at_ms.is_none();
@@ -284,7 +284,7 @@ pub fn repeated(command: &Command, current: &State, made: Ballot, ballot: Ballot
     Applied { next, answer }
 }
 
-/// The blind state of a put or delete: what it makes of a register without knowing it. `None` for other commands.
+/// The state that a blind put or delete writes without reading the register. `None` for other commands.
 #[must_use]
 pub fn blind_state(command: &Command, ballot: Ballot, request: RequestId) -> Option<State> {
     let context = Context {
@@ -447,7 +447,7 @@ impl Context<'_> {
         }
     }
 
-    /// A state with a new value (or a tombstone) that keeps what travels with the register.
+    /// A state with a new value (or a tombstone) that keeps the register's fence and extends its lineage.
     fn next(&self, value: Option<Arc<str>>, expires_at_ms: Option<u64>) -> State {
         let mut next = State {
             value,

@@ -1,4 +1,4 @@
-//! A tombstone leaving everywhere, one small state machine per key.
+//! Removes a tombstone from all nodes. Each key has its own small state machine.
 //!
 //! A tombstone that only some nodes have dropped would let an older copy come back. So it is collected in two steps: first every node of
 //! the list holds exactly it, or refuses everything up to it for good ([`Request::Retire`]); a quorum must hold it, or it may never have
@@ -34,9 +34,10 @@ enum Phase {
     Collecting,
 }
 
-/// One tombstone on its way out.
+/// The collection of one tombstone.
 ///
-/// Done when every node has dropped it. To be settled when it is not held by a quorum (any more); the next collection finds another one.
+/// Done when every node has dropped it. The job ends with [`Ended::Settle`] when no quorum holds the tombstone (any more). Settling commits
+/// it at a new ballot, and the next collection finds that one.
 #[derive(Debug, Clone)]
 pub struct Collect {
     ballot: Ballot,
@@ -98,7 +99,7 @@ impl Collect {
             return self.exchange.send(0..self.nodes, &collect);
         }
         if self.asks >= MAX_ASKS {
-            // Given, and still not there: the node's own floor lies above it.
+            // A node was sent the tombstone but did not store it, because its floor is above the tombstone's ballot.
             return end(Ended::Settle);
         }
         self.phase = Phase::Giving;

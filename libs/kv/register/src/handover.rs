@@ -1,4 +1,4 @@
-//! A spare's record moving home: hinted handoff, one small state machine per record.
+//! Hinted handoff: moves a record from a spare to its homes. Each record has its own small state machine.
 //!
 //! The homes are asked what they hold. A home that lags is given the record: by `install` when a quorum is known to hold exactly it (it is
 //! chosen, so no promise may stop it), by an ordinary `accept` when not. Once every home holds it or something newer, the spare may
@@ -22,10 +22,11 @@ enum Phase {
     Forgetting,
 }
 
-/// One record on its way home.
+/// The hand-over of one record from a spare to its homes.
 ///
-/// Done when the spare has dropped it. To be settled when a promise, a fence or a floor stands in the way, or a home does not know the
-/// record's fence; the next flush finds the homes ahead.
+/// The job is done when the spare has dropped the record. It ends with [`Ended::Settle`] when a home rejects the record because of a
+/// promise, a fence or a floor, or when one home knows the record's fence and another has a newer state without it. Settling commits the
+/// key at a new ballot, so the next flush finds newer states on the homes and can drop the record.
 #[derive(Debug, Clone)]
 pub struct HandOver {
     ballot: Ballot,
@@ -39,7 +40,8 @@ pub struct HandOver {
 }
 
 impl HandOver {
-    /// A record that the spare of rank `spare` holds, on its way to the first `homes` of a list of `nodes`.
+    /// Prepares to hand over a record held by the node of rank `spare`. The key's list has `nodes` nodes, and the first `homes` are its
+    /// homes.
     #[must_use]
     pub fn new(ballot: Ballot, state: State, homes: usize, spare: usize, nodes: usize) -> Self {
         Self {
@@ -71,13 +73,13 @@ impl HandOver {
                 lagging.push(rank);
             }
             exact += usize::from(held.accepted == self.ballot);
-            // A newer state without our fence is a blind write's, or made of one.
+            // A newer state can lack our fence if it stems from a blind write, which does not read the key first.
             let knows_fence = held.state.as_ref().is_some_and(|state| state.fence >= self.state.fence);
             fence_known |= held.accepted >= self.ballot && knows_fence;
             fence_missing |= held.accepted > self.ballot && !knows_fence;
         }
-        // Without our copy, a quorum could lose sight of the fence. (When no home knows it, the record was never chosen: a quorum has a
-        // home in it, which would have kept the fence. Then there is nothing to lose.)
+        // If only some homes know the fence, dropping the spare's copy could leave a quorum without it. If no home knows it, the copy may
+        // go: the record was never chosen, because every quorum includes a home, and that home would have kept the fence.
         if fence_known && fence_missing {
             return end(Ended::Settle);
         }
@@ -88,7 +90,8 @@ impl HandOver {
                 .send([self.spare], &Request::Forget { ballot: self.ballot });
         }
         if self.asks >= MAX_ASKS {
-            // Given, and still not there: the home's floor, raised by other keys, lies above it. A ballot of now passes.
+            // A home was sent the record but did not store it: other keys have raised its floor above the record's ballot. Settling commits
+            // the key at a new ballot, above that floor.
             return end(Ended::Settle);
         }
         self.phase = Phase::Giving;
@@ -112,7 +115,7 @@ impl HandOver {
         if self.exchange.answers.iter().any(is_refusal) {
             return end(Ended::Settle);
         }
-        // An `Installed` may also mean "must not be held any more": ask again rather than believe it.
+        // A node also replies `Installed` when it ignores a record below its floor. So read again to check that the record was stored.
         self.ask_homes()
     }
 }
@@ -223,7 +226,7 @@ mod tests {
         let mut nodes: [Node; 3] = Default::default();
         ask(&mut nodes[0], &accept(5));
         ask(&mut nodes[2], &accept(5));
-        // It was away, and has since handed over what it held for others as their spare.
+        // Node 1 missed the write. Its floor has risen since, because it handed over other keys that it held as a spare.
         nodes[1].1 = ballot(6);
         assert_eq!(run(&mut nodes, None), Ended::Settle);
         assert!(nodes[2].0.is_some());
@@ -243,7 +246,7 @@ mod tests {
         };
         ask(&mut nodes[0], &accept_fenced);
         ask(&mut nodes[2], &accept_fenced);
-        // It missed the fenced change, and took a blind write that the others refuse.
+        // Node 1 missed the fenced change, and accepted a blind write that the others refuse.
         ask(&mut nodes[1], &accept(7));
         assert_eq!(run(&mut nodes, None), Ended::Settle);
         assert!(nodes[2].0.is_some());

@@ -3,9 +3,9 @@
 //! [`stable_hash`] is spelled out here and pinned by golden tests: coordinators and nodes of all versions must agree on it. The first bits
 //! of a key's hash choose its *partition* (every key of one partition has the same preference list), the next ones its *leaf*.
 //!
-//! The tree is three levels deep (Merkle 1987 in its purpose; sums instead of hashes of hashes, so that one change costs one addition):
-//! the root of a partition is the sum of its leaves, a leaf the sum of its records' hashes. Two homes of a partition whose roots are equal
-//! hold the same ballots of the same keys, but for a chance of about 2^-64 per comparison.
+//! The tree is three levels deep and serves as a Merkle tree (Merkle 1987). It uses sums instead of hashes of hashes, so that one change
+//! costs one addition: the root of a partition is the sum of its leaves, a leaf the sum of its records' hashes. Two homes of a partition
+//! whose roots are equal hold the same ballots of the same keys, but for a chance of about 2^-64 per comparison.
 
 use crate::ballot::Ballot;
 use crate::state::{Key, Lineage, State};
@@ -79,7 +79,7 @@ fn record_hash_of(key_hash: u64, accepted: Ballot) -> u64 {
 }
 
 /// The digest of a copy, from its parts: two nodes hold the same state at the same ballot when theirs are equal, but for a chance of about
-/// 2^-64. 0 where nothing was accepted, and nowhere else.
+/// 2^-64. The digest is 0 exactly when nothing was accepted.
 #[must_use]
 pub fn copy_digest(
     accepted: Ballot,
@@ -123,7 +123,7 @@ pub fn digest_of(accepted: Ballot, state: &State) -> u64 {
 /// there to notice differences, not an adversary. Compared between nodes, but never kept on a disk.
 ///
 /// Eight bytes at a time: xor, then both halves of the product with an odd number, folded into one (as wyhash by Wang Yi does). Without the
-/// upper half, words that differ in their upper bits only would leave so little behind that the next word could take it back.
+/// upper half, words that differ in their upper bits only would change so few bits that the next word could cancel the difference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Digest(u64);
 
@@ -149,7 +149,7 @@ impl Digest {
         self.number(ballot.time.to_bits()).number(ballot.incarnation)
     }
 
-    /// Adds bytes, as many as they are.
+    /// Adds bytes and their length.
     #[must_use]
     pub fn bytes(self, bytes: &[u8]) -> Self {
         let (words, rest) = bytes.as_chunks::<8>();
@@ -161,7 +161,7 @@ impl Digest {
         digest.number(u64::from_le_bytes(last))
     }
 
-    /// Adds bytes, or that there are none.
+    /// Adds optional bytes. `None` differs from an empty slice.
     #[must_use]
     pub fn maybe(self, bytes: Option<&[u8]>) -> Self {
         match bytes {
@@ -193,7 +193,7 @@ impl HashTree {
         if before == after {
             return;
         }
-        // Once for all: a node that starts does this for each of its records.
+        // Hash the key only once: a starting node calls this for each of its records.
         let hash = stable_hash(key.as_text().as_bytes());
         let leaf = &mut self.0[high_bits(hash, PARTITION_BITS + LEAF_BITS)];
         if !before.is_zero() {

@@ -8,13 +8,13 @@
 //! - [`message`]: what coordinator and acceptor say to each other.
 //! - [`acceptor`]: the node's side, a pure decision per request.
 //! - [`proposer`]: the coordinator's side, one small state machine per operation.
-//! - [`maintenance`]: what coordinators do of their own accord: [`handover`], a spare's record moving home; [`collect`], a tombstone
-//!   leaving everywhere; [`refill`], one key of a node whose disk was lost.
-//! - [`membership`]: which nodes vote; a node whose disk was lost.
+//! - [`maintenance`]: background jobs of coordinators. [`handover`] moves a spare's record to its homes, [`collect`] removes a tombstone
+//!   from all nodes, and [`refill`] restores one key on a node whose disk was lost.
+//! - [`membership`]: which nodes vote, and how a node rejoins after its disk was lost.
 //! - [`hashing`]: where keys belong, and the hash tree that compares replicas.
 //! - [`scan`]: pages of scans.
 //! - [`teeth`]: deliberately wrong protocols, for the simulator only.
-//! - [`words`]: messages in words.
+//! - [`words`]: messages as readable text.
 //! - [`change`]: how a command turns one state into the next (CAS, locks, TTL), shared by proposer and the node-local API.
 //!
 //! The protocol is CASPaxos (Rystsov 2018, arXiv 1802.07000) over two homes and a spare, with blind writes, hand-over and forgetting.

@@ -1,4 +1,4 @@
-//! Maintenance: what a coordinator does of its own accord about one key. Each job is a small state machine: [`HandOver`], [`Collect`],
+//! Maintenance: background jobs that a coordinator runs on one key. Each job is a small state machine: [`HandOver`], [`Collect`],
 //! [`Refill`].
 //!
 //! Such a machine works in rounds: it sends a request to some nodes of the key's list, and goes on once each of them has answered or
@@ -23,7 +23,7 @@ pub enum Action {
         /// What to send.
         request: Request,
     },
-    /// Nothing more: it has ended.
+    /// The job has ended.
     End(Ended),
 }
 
@@ -38,7 +38,7 @@ pub enum Ended {
 
 /// The state machine of one job on one key.
 pub trait Maintenance {
-    /// Takes one event, gives what is to be done about it. After the end nothing more comes. It asks for no timers.
+    /// Handles one event and returns the actions to take. No actions follow [`Action::End`]. A job uses no timers.
     fn handle(&mut self, event: Event) -> Vec<Action>;
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    /// Nothing was asked yet of the nodes of a list of `nodes`.
+    /// An exchange with `nodes` nodes, before its first round.
     pub(crate) fn new(nodes: usize) -> Self {
         Self {
             answers: vec![None; nodes],

@@ -1,6 +1,6 @@
 //! Which nodes vote: the first start of a cluster, and a node whose disk was lost or went back in time.
 //!
-//! A node that has lost its database has broken its promises, and the node itself cannot show it: an empty database looks the same at a
+//! A node that has lost its database has forgotten its promises, and cannot detect that itself: its database is just as empty at a
 //! cluster's first start. So nodes remember each other ([`Peer`]): under which incarnation a node votes, and how far its commits had got.
 //! Coordinators carry that memory around; nodes do not talk to each other. A node with a new database is *blank* and counts for nothing
 //! until a coordinator has asked the others what they remember:
@@ -17,8 +17,8 @@
 //! not remembered, though it counts for the keys that it has already been given. So a node that starts with such a disk is blank again, and
 //! is filled from the beginning.
 //!
-//! [`plan`] is what a coordinator does about all this: a pure function of what the nodes said, run again and again until it has nothing
-//! more to say. Every request may be lost, repeated, late, or sent by several coordinators.
+//! [`plan`] is what a coordinator does about all this: a pure function of what the nodes said, run again and again until it returns no
+//! requests. Every request may be lost, repeated, late, or sent by several coordinators.
 
 #[cfg(test)]
 mod tests;
@@ -34,21 +34,22 @@ use crate::teeth::{Tooth, bites};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Epoch(pub u64);
 
-/// Whether a node counts.
+/// Whether a node's answers count towards quorums.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Standing {
-    /// Its database is new, and no coordinator has found out yet whether the cluster is or the disk was lost. It takes part in nothing.
+    /// The node's database is new, or its filling was interrupted. It serves no key until a coordinator has found out whether the node is
+    /// new or has lost its disk.
     #[default]
     Blank,
     /// Its disk was lost. It counts only for keys whose record was accepted above this ballot.
     Filling {
-        /// Above any ballot it can have promised or accepted before.
+        /// A ballot above any that the node can have promised or accepted before it lost its disk.
         above: Ballot,
     },
-    /// Its process has ended and begun again, and its disk may be an old copy. It takes part in nothing until a coordinator has compared
-    /// its commit number with what the others remember, and admits it.
+    /// The node has restarted, and its disk may be an old copy. It serves no key until a coordinator has compared its commit number with
+    /// what the others remember, and admits it.
     Returned,
-    /// It counts.
+    /// The node's answers count for all keys.
     Voting,
 }
 
@@ -57,15 +58,15 @@ pub enum Standing {
 pub struct Peer {
     /// Its name in the ring.
     pub name: Arc<str>,
-    /// How often it began anew; 1 at the first start. Of two memories the higher generation is the newer one.
+    /// 1 at the first start, and higher with each refill. Of two entries for one node, the one with the higher generation is newer.
     pub generation: u64,
-    /// The random number it drew when it began.
+    /// The random number that the node drew for this generation.
     pub incarnation: u64,
-    /// It had come at least this far.
+    /// The highest commit number that the node is known to have reached.
     pub commit: u64,
 }
 
-/// What a node keeps of itself, durably.
+/// The status that a node stores durably about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// See [`Peer::generation`]; 0 while it is new.
@@ -76,7 +77,7 @@ pub struct NodeStatus {
     pub standing: Standing,
     /// The ring it was admitted to.
     pub epoch: Option<Epoch>,
-    /// Nothing dropped is above it.
+    /// An upper bound on the ballots of all records that the node has dropped.
     pub floor: Ballot,
     /// Number of its last commit.
     pub commit: u64,
@@ -85,9 +86,10 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// The node as its shell has to take it up when its process begins with this in the database: one that voted has [`Standing::Returned`]
-    /// until it is admitted again. One that was being filled is [`Standing::Blank`], as if its disk had been lost once more: the disk may
-    /// be a copy from the middle of a filling, older than promises made since, and there is no commit number to see that by.
+    /// The status after a restart, given the stored one. A voting node becomes [`Standing::Returned`] until it is admitted again. A node
+    /// that was being filled becomes [`Standing::Blank`], as if it had lost its disk again. Its disk may be an old copy from the middle of
+    /// a filling, without the promises made since. That cannot be detected, because the other nodes record no commit numbers of a node that
+    /// is being filled.
     #[must_use]
     pub fn after_restart(self) -> Self {
         match self.standing {
@@ -95,7 +97,7 @@ impl NodeStatus {
                 standing: Standing::Returned,
                 ..self
             },
-            // It keeps its generation, by which it is told from a node that is new.
+            // It keeps its generation, which distinguishes it from a new node.
             Standing::Filling { .. } => Self {
                 standing: Standing::Blank,
                 ..self
@@ -108,7 +110,7 @@ impl NodeStatus {
 /// A question or order to a node about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeRequest {
-    /// How are you?
+    /// Asks for the node's status.
     Status,
     /// Remember these nodes, unless something newer is remembered of them.
     Remember {
@@ -117,16 +119,17 @@ pub enum NodeRequest {
     },
     /// To a blank or returned node of this incarnation: vote.
     Admit {
-        /// Of which incarnation.
+        /// The incarnation that the request is meant for.
         incarnation: u64,
-        /// The commit number it showed, which was compared: when it has less, its disk was put back to an older copy since.
+        /// The commit number that the node reported and the coordinator checked. If the node's number is lower now, its disk was replaced
+        /// by an older copy since, and it refuses.
         commit: u64,
     },
     /// To a node of this incarnation: your disk was lost; begin anew.
     Refill {
-        /// Of which incarnation.
+        /// The incarnation that the request is meant for.
         incarnation: u64,
-        /// Only if its commit number is below this: it may have got on since it was suspected.
+        /// Only if its commit number is below this: the node may have committed more since the coordinator read its status.
         if_commit_below: Option<u64>,
         /// Its next generation.
         generation: u64,
@@ -140,7 +143,7 @@ pub enum NodeRequest {
     },
     /// To a node of this incarnation that is being filled above this ballot: all keys are there; drop what is older, and vote.
     Vote {
-        /// Of which incarnation.
+        /// The incarnation that the request is meant for.
         incarnation: u64,
         /// The ballot it was filled above.
         above: Ballot,
@@ -152,7 +155,7 @@ pub enum NodeRequest {
 pub struct NodeDecision {
     /// False when the request does not fit the node, and nothing changes.
     pub done: bool,
-    /// The node after it; none when nothing changes.
+    /// The node's new status; none when nothing changes.
     pub status: Option<NodeStatus>,
     /// Records to drop.
     pub drop: DropRecords,
@@ -176,7 +179,7 @@ pub enum DropRecords {
 }
 
 impl DropRecords {
-    /// Whether a record is one of those.
+    /// Whether a record with these ballots is dropped.
     #[must_use]
     pub fn drops(self, accepted: Ballot, promised: Ballot) -> bool {
         match self {
@@ -215,7 +218,7 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
                     ..node.clone()
                 })
             }
-            // Said before.
+            // A repeated `Admit`: the node already votes.
             Standing::Voting if node.incarnation == *incarnation => changed(node.clone()),
             _ => refused,
         },
@@ -273,7 +276,7 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
     }
 }
 
-/// What is remembered once `news` has arrived: of each name the newest.
+/// Merges `news` into `known`, keeping the newest entry for each name.
 fn remember(known: &[Peer], news: &[Peer]) -> Vec<Peer> {
     let mut known = known.to_vec();
     for peer in news {
@@ -312,7 +315,7 @@ impl Seen {
 }
 
 /// What to send to which node (by its place in `nodes`), so that blank nodes are admitted, lost disks are noticed, and nodes remember each
-/// other. To be made and sent again until it is empty. Nodes that are being filled are left to the filling.
+/// other. The caller plans and sends repeatedly until the plan is empty. Filling a node is a separate job.
 ///
 /// `may_be_missing` is how many nodes may be away while every key still has a quorum. `above` is the floor of a node whose disk was lost:
 /// above any ballot that can have been drawn by now.
@@ -330,7 +333,8 @@ pub fn plan(nodes: &[Seen], may_be_missing: usize, above: Ballot) -> Vec<(usize,
             said.push((place, refill));
             continue;
         }
-        // More nodes have to remember a new one than may be lost together with it: else no one would know that it had ever voted.
+        // A new node needs enough witnesses that one survives any tolerated loss that includes the node. Otherwise no node would know that
+        // it had ever voted.
         let witnesses = match status.standing {
             Standing::Blank => may_be_missing.max(1),
             _ => 1,
@@ -369,7 +373,7 @@ fn others(nodes: &[Seen], place: usize) -> impl Iterator<Item = (usize, &Seen)> 
     nodes.iter().enumerate().filter(move |(other, _)| *other != place)
 }
 
-/// The order to begin anew, when the others remember more of a node than it does itself.
+/// A `Refill` request if the node has lost data: the others remember another incarnation or more commits, or its filling was interrupted.
 fn lost(status: &NodeStatus, me: &Peer, memories: &[&Peer], above: Ballot) -> Option<NodeRequest> {
     let newest = memories.iter().map(|peer| peer.generation).max();
     // Its filling was cut off: whether anybody remembers it or not, it is not new.
@@ -391,7 +395,8 @@ fn lost(status: &NodeStatus, me: &Peer, memories: &[&Peer], above: Ballot) -> Op
         .filter(|peer| peer.generation == me.generation)
         .map(|peer| peer.commit)
         .max()?;
-    // While it is being filled nothing it held before counts. A blank one may be a copy from before it was first admitted.
+    // A node that is being filled is exempt, because its old data does not count anyway. A blank node is not: its disk may be a copy from
+    // before its first admission.
     let went_back = !matches!(status.standing, Standing::Filling { .. }) && status.commit < commit;
     went_back.then(|| refill(Some(commit)))
 }

@@ -12,7 +12,7 @@ use crate::state::{Key, State};
 
 /// One question to an acceptor about one key. Each is answered from one durable transaction.
 ///
-/// They travel by their numbers: new ones go to the end, so that a node of an older version refuses them instead of taking them for others.
+/// Variants are encoded by index. Add new ones at the end, so that an older node rejects them instead of misreading them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Request {
     /// What do you hold?
@@ -29,8 +29,8 @@ pub enum Request {
         /// What to store.
         state: State,
         /// Refuse it when the record has a higher fence than `state`. True for a blind write (put, delete without a read before), whose
-        /// sender knows no fence, and for a copy of a state under its own ballot, which may be a blind write's. What follows a prepare
-        /// carries the highest fence of its quorum and needs no asking.
+        /// sender knows no fence, and for a copy of a state under its own ballot, which may be a blind write's. An accept that follows a
+        /// prepare carries the highest fence of its quorum, and needs no such check.
         blind: bool,
         /// Ask for this ballot to be promised along with the accept (the coordinator's next change in one round trip).
         reserve: Option<Ballot>,
@@ -61,18 +61,18 @@ pub enum Request {
         /// The tombstone's ballot; nothing newer is dropped.
         ballot: Ballot,
     },
-    /// What do you hold? Of a key that another node is asked for in full: a digest is enough.
+    /// Like `Read`, but asks only for a digest. Another node is asked for the full state.
     ReadDigest,
 }
 
 impl Request {
-    /// It only asks.
+    /// True for a request that changes nothing.
     #[must_use]
     pub fn is_read(&self) -> bool {
         matches!(self, Self::Read | Self::ReadDigest)
     }
 
-    /// The newest reading it carries: zero for a read.
+    /// The newest clock reading in the request: zero for a read.
     #[must_use]
     pub fn newest(&self) -> HlcTime {
         match self {
@@ -99,7 +99,7 @@ pub enum Reply {
         /// The asked-for reservation stands.
         reserved: bool,
     },
-    /// To `Install`: this or something newer is held, or must not be held any more.
+    /// To `Install`: the node holds this state or a newer one, or has ignored it because it is not above the floor.
     Installed,
     /// To `Forget` and `Collect`: nothing at or below the ballot is held any more.
     Forgotten,
@@ -151,8 +151,8 @@ pub struct Held {
     pub state: Option<State>,
     /// The promise that stands.
     pub promised: Ballot,
-    /// While nothing is accepted: the floor when the record was made, or the node's floor when there is no record. Zero otherwise.
-    /// Above the newest ballot among other answers it says: I may once have held something newer and dropped it.
+    /// While nothing is accepted: the floor when the record was made, or the node's floor when there is no record. Zero otherwise. If it is
+    /// above the newest ballot in the other answers, this node may have held something newer and dropped it.
     pub floor: Ballot,
 }
 
@@ -323,7 +323,7 @@ pub struct ChangesRequest {
     pub sender: u64,
     /// The sender's ring.
     pub epoch: Epoch,
-    /// The incarnation that `after_commit` counts in; another one than the node's gets [`ChangesReply::lost`].
+    /// The incarnation that `after_commit` refers to. If it is not the node's, the reply has [`ChangesReply::lost`].
     pub incarnation: u64,
     /// Changes after this commit number are wanted.
     pub after_commit: u64,
@@ -344,9 +344,10 @@ pub struct ChangesReply {
     pub standing: Standing,
     /// Everything up to this commit number has been told, in this answer or before.
     pub commit: u64,
-    /// True when the node no longer has all changes after the one asked for (or counts anew): what is there has to be listed.
+    /// True when the node no longer has all changes after the one asked for (or has a new incarnation). The caller must then list the
+    /// node's records.
     pub lost: bool,
-    /// Accepted states in the order of their commits. Of what was dropped nothing is told.
+    /// Accepted states in the order of their commits. Dropping a record is not reported.
     pub changes: Vec<AcceptedChange>,
 }
 

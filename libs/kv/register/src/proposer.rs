@@ -8,8 +8,8 @@
 //!   theirs (as Cassandra's digest reads do).
 //! - *Blind writes* (put, delete) go straight to accept: last write wins needs no read.
 //! - *One round trip* when the same coordinator changes a key again: its accept reserved the next ballot ([`memory`]).
-//! - *Spares* stand in for a home that does not answer. A spare hands its record over and forgets it; the floor it then carries says that
-//!   its "nothing" is not "never anything" ([`Doubt`](evidence::Doubt)).
+//! - *Spares* stand in for a home that does not answer. A spare hands its record over and forgets it; its raised floor then shows that it
+//!   may have held a record, though it holds none now ([`Doubt`](evidence::Doubt)).
 //! - *Learning*: when some nodes took a change and some did not, a prepare at a higher ballot settles what became of it. Only when that
 //!   cannot be told is the outcome unknown; it is never retried silently then.
 //! - *Request ids* ([`Retry`]): a change that a client sends again takes effect once.
@@ -54,8 +54,8 @@ pub struct Limits {
     /// When a home has been silent that long, the spares are asked.
     pub spare_after_ms: u64,
     /// Longest pause before the second try of a round. It doubles with each further try, up to 8 times that: a few rounds' time, as other
-    /// changes may wait behind the one that pauses. Each pause is drawn at random below it, so that duelling proposers part. A coordinator
-    /// that is not preferred for the key waits up to [`DEFERENCE`] times that. 0: no pauses, and no random numbers are drawn.
+    /// changes may wait behind the one that pauses. Each pause is drawn at random below it, so that duelling proposers stop colliding. A
+    /// coordinator that is not preferred for the key waits up to [`DEFERENCE`] times that. 0: no pauses, and no random numbers are drawn.
     pub backoff_ms: u64,
 }
 
@@ -143,7 +143,7 @@ impl Members {
 pub enum Consistency {
     /// A majority: linearizable.
     Quorum,
-    /// The first answer or ack. For get, and for an unfenced put without a client's request id; everything else is a quorum's business.
+    /// The first answer or ack. For get, and for an unfenced put without a client's request id; everything else uses a quorum.
     One,
 }
 
@@ -212,7 +212,7 @@ pub enum Outcome {
         /// Replicas known to hold the state that the answer rests on.
         copies: usize,
     },
-    /// No quorum within the deadline; nothing was changed. Not said of a request that may be a repetition: there it is unknown.
+    /// No quorum within the deadline; nothing was changed. A change that may be a repetition ends as `Unknown` instead.
     Unavailable {
         /// Replicas that answered the last round.
         answered: usize,

@@ -1,9 +1,9 @@
-//! One key of a node whose disk was lost, one small state machine per key.
+//! Restores one key on a node whose disk was lost. Each key has its own small state machine.
 //!
-//! The other nodes of the key's list are asked. Once a quorum of them holds exactly one state that was accepted above the node's new floor
-//! it is chosen, and was chosen without the node; a home is then given it. Before that, the key is to be settled (which the others can do
-//! alone, as they are a quorum): what was chosen with the help of the lost disk is on at least one of them, and whatever the lost disk had
-//! promised or taken below its floor is overtaken.
+//! The job reads the other nodes of the key's list. If a quorum of them holds the same state, accepted above the node's new floor, then
+//! that state was chosen without the node. It is installed on the node if that is a home. Otherwise the key must be settled first, which
+//! the others can do alone, as they are a quorum. Any state chosen with the lost disk's vote is on at least one of them, and the new ballot
+//! supersedes whatever the lost disk had promised or accepted below the floor.
 
 use crate::ballot::Ballot;
 use crate::maintenance::{Action, Ended, Exchange, Maintenance, end};
@@ -19,10 +19,10 @@ enum Phase {
     Checking,
 }
 
-/// One key on its way back to a node.
+/// The refill of one key on one node.
 ///
-/// Done when the node may vote as far as this key is concerned. To be settled at a ballot above the node's floor, and begun anew, when that
-/// cannot be told yet.
+/// Done when the node may vote as far as this key is concerned. If that is not certain yet, the job ends with [`Ended::Settle`]: the caller
+/// settles the key at a ballot above the node's floor, and runs the job again.
 #[derive(Debug, Clone)]
 pub struct Refill {
     above: Ballot,
@@ -50,7 +50,7 @@ impl Refill {
         }
     }
 
-    /// The ballot a node said to hold; none when it said nothing.
+    /// The accepted ballot that a node reported; none if it failed to answer.
     fn accepted(&self, rank: usize) -> Option<Ballot> {
         match &self.exchange.answers[rank] {
             Some(Reply::Holds(held)) => Some(held.accepted),
@@ -73,7 +73,7 @@ impl Refill {
             .unwrap_or_default();
         let exact = others().filter(|rank| self.accepted(*rank) == Some(newest)).count();
         if newest.is_zero() {
-            // Dropped by all since it was listed; what the node may have held of it lies below everybody's floor.
+            // The others have dropped the key since it was listed. Anything that this node may have held of it is below every node's floor.
             return end(Ended::Done(true));
         }
         if newest <= self.above || exact < quorum {
@@ -99,7 +99,8 @@ impl Refill {
         let ended = match &self.exchange.answers[self.target] {
             Some(_) if filled => Ended::Done(true),
             None => Ended::Done(false),
-            // Its floor was raised meanwhile, by keys that were there already and have been dropped again. A ballot of now passes.
+            // The node's floor has risen meanwhile, because keys that were already refilled have been dropped again. Settling commits the
+            // key at a new ballot, above that floor.
             Some(_) => Ended::Settle,
         };
         end(ended)
@@ -125,7 +126,7 @@ impl Maintenance for Refill {
             }
             Phase::Reading => self.judge(),
             Phase::Giving => {
-                // An `Installed` may also mean "must not be held any more": look.
+                // A node also replies `Installed` when it ignores a state below its floor. So read to check that it was stored.
                 self.phase = Phase::Checking;
                 self.exchange.send([self.target], &Request::Read)
             }

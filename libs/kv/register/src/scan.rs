@@ -3,7 +3,7 @@
 //! A scan needs the value of one copy of a key, and to know that the other copies equal it. So a request names the partitions whose values
 //! a node is to send. Of other keys the node sends a [digest](crate::hashing::copy_digest), for which it need not read the value.
 //!
-//! Records are read where they lie in the message: merging a thousand of them copies nothing.
+//! Records borrow from the message's buffer: merging a thousand of them copies nothing.
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -119,19 +119,19 @@ impl<'a> BallotBytes<'a> {
     /// Zero.
     pub const ZERO: Self = Self(&[]);
 
-    /// These bytes; none when they are no ballot.
+    /// Wraps `bytes`; none unless their length is 0 or 16.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Option<Self> {
         matches!(bytes.len(), 0 | 16).then_some(Self(bytes))
     }
 
-    /// Those that [`Ballot::to_bytes`] gave.
+    /// Wraps the output of [`Ballot::to_bytes`].
     #[must_use]
     pub fn of(bytes: &'a [u8; 16]) -> Self {
         if *bytes == [0; 16] { Self::ZERO } else { Self(bytes) }
     }
 
-    /// Themselves.
+    /// The raw bytes.
     #[must_use]
     pub fn as_bytes(self) -> &'a [u8] {
         self.0

@@ -15,8 +15,8 @@ use crate::hashing::digest_of;
 /// longer be told whether it took effect.
 pub const LINEAGE_KEEP_MS: u64 = 3_000;
 
-/// Most changes a state remembers, however young: that many may pass by an operation whose answers were lost, and its outcome is still
-/// known.
+/// Most changes that a state remembers, however recent. An operation whose answers were lost can still learn its outcome as long as its
+/// change is among these.
 pub const LINEAGE_MAX: usize = 32;
 
 /// The name of a register: a user's key or a lock, in namespaces that cannot reach each other.
@@ -81,8 +81,8 @@ impl fmt::Debug for Key {
     }
 }
 
-/// Names one logical operation of one client, across all attempts at it. Random, so that two never meet in one lineage; not
-/// [`RequestId::NOBODY`].
+/// Names one logical operation of one client, across all attempts at it. It is random, so that ids in one lineage do not collide, and is
+/// never [`RequestId::NOBODY`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestId(pub u64);
 
@@ -108,11 +108,11 @@ pub struct State {
 
 /// The last changes a state was made by: tells whether a change whose answers were lost is part of it.
 ///
-/// Written as bytes ([`Lineage::to_bytes`]), on the wire and on disk: a busy key's takes more than its value otherwise.
+/// Written as bytes ([`Lineage::to_bytes`]), on the wire and on disk: otherwise the lineage of a busy key would be larger than its value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Lineage {
     /// Every change after this ballot that is part of the state is in `changes`; of those up to it nothing is known. A blind write, which
-    /// knows nothing of what it replaces, sets it to its own ballot; a change that is dropped from the list, to that one's.
+    /// knows nothing of what it replaces, sets it to its own ballot. Dropping a change from the list raises it to that change's ballot.
     pub since: Ballot,
     /// Oldest first, at most [`LINEAGE_MAX`] and none older than [`LINEAGE_KEEP_MS`] when the newest was made.
     pub changes: Vec<(Ballot, RequestId)>,
@@ -130,7 +130,7 @@ pub enum Descent {
 }
 
 impl Lineage {
-    /// The lineage of a state made at `ballot` in ignorance of what was before.
+    /// The lineage of a blind write at `ballot`, which knows nothing of earlier states.
     #[must_use]
     pub fn blind(ballot: Ballot, request: RequestId) -> Self {
         Self {
@@ -162,7 +162,7 @@ impl Lineage {
         its.next().map(|(made, _)| *made)
     }
 
-    /// The blind write that the state goes back to, where no change since has been dropped.
+    /// The ballot of the blind write that this state descends from, if that write is still in `changes`.
     #[must_use]
     pub fn blind_root(&self) -> Option<Ballot> {
         let (oldest, _) = self.changes.first()?;
@@ -182,13 +182,15 @@ impl Lineage {
     }
 }
 
-/// First byte of a lineage's compact form. The form before began with the time of a ballot, which gets there in the year 10,889.
+/// First byte of a lineage's compact form. The older form begins with a ballot's time, whose first byte does not reach this value for
+/// thousands of years.
 const COMPACT: u8 = 0xFF;
 /// Bytes of a ballot as a number.
 const BALLOT_BYTES: usize = 16;
 /// Bytes of a request id.
 const REQUEST_BYTES: usize = 8;
-/// A change's time is told by what has passed since the change before, shifted by this: the bit says whether its incarnation is another.
+/// A change's time is encoded as the difference from the previous change, shifted left by this. The low bit says whether the incarnation
+/// differs.
 const OTHER_INCARNATION_BITS: u32 = 1;
 
 /// The compact form: a mark, `since`, and for each change the time since the ballot before (a varint, with a bit that says whether its
@@ -218,8 +220,7 @@ impl Lineage {
         bytes
     }
 
-    /// The lineage of these bytes, in the compact form or the one before it (`since`, then 24 bytes for each change); nothing when they
-    /// are of no lineage.
+    /// Decodes the compact form or the older one (`since`, then 24 bytes for each change). Returns `None` for invalid bytes.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         match bytes.split_first() {

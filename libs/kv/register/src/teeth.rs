@@ -3,10 +3,11 @@
 //! Compiled in only with the feature `teeth`, which nothing but the package `register-with-teeth` (the same sources, for the simulator)
 //! turns on. Without it [`bites`] is a constant `false` and leaves no trace in the programs.
 
-/// A rule that can be taken out, or a mistake that can be put in. Those of a node's shell (what is durable when) are the simulator's own.
+/// A rule that can be taken out, or a mistake that can be put in. Mistakes in a node's I/O code (what is durable when) are defined in the
+/// simulator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Tooth {
-    /// An acceptor promises a ballot that it has promised before. Shows only where ballots meet: otherwise they are drawn once each.
+    /// An acceptor promises a ballot that it has promised before. This shows only if two ballots collide; normally each is drawn once.
     EqualBallotPromised,
     /// A record handed over is written over newer data.
     HintOverNewer,
@@ -18,14 +19,15 @@ pub enum Tooth {
     ForgottenWitnessInRead,
     /// A spare that forgot counts as a witness of absence in a prepare quorum.
     ForgottenWitnessInPrepare,
-    /// A mere promise makes a node tell no floor any more.
+    /// A node stops reporting its floor once it holds a promise for the key.
     FloorClearedByPromise,
-    /// A reservation is used though no quorum granted it. The nodes grant none, as they may. (Normally a node that takes an accept also
-    /// promises the ballot asked for, or has promised more: using the reservation without the grant would do no harm.)
+    /// A reservation is used though no quorum granted it. To expose this, the nodes grant no reservations, which the protocol allows.
+    /// (Normally a node that takes an accept also promises the ballot asked for, or has promised more: using the reservation without the
+    /// grant would do no harm.)
     ReservationNotGranted,
-    /// A repeated accept grants a reservation without promising it. The nodes grant none with the first, as they may, and coordinators
-    /// send the accept once more to ask for one. (Otherwise the first is missing only where the state came from elsewhere, and hardly
-    /// ever from enough nodes.)
+    /// A repeated accept grants a reservation without promising it. To expose this, the nodes grant none with the first accept, which the
+    /// protocol allows, and coordinators send the accept again to ask for one. (Otherwise a node lacks the first accept's reservation only
+    /// if it got the state in another way, and that hardly ever holds for enough nodes.)
     ReservationByRepetition,
     /// A refusal is answered from what the coordinator remembers.
     RefusalFromMemory,
@@ -35,7 +37,7 @@ pub enum Tooth {
     AnyDigestMatches,
     /// An accept that only some took is sent again at a higher ballot.
     SilentRetry,
-    /// One that was lost is taken for dead though it may have been chosen and collected.
+    /// A partly accepted change is treated as never chosen, though it may have been chosen and collected.
     LearnIgnoresDropped,
     /// A tombstone is collected when only a quorum, not everybody, has agreed.
     CollectedEarly,
@@ -65,9 +67,9 @@ pub enum Tooth {
     PromiseIgnored,
     /// One replica less than a majority is a quorum.
     SmallQuorum,
-    /// Silence is taken for "never arrived".
+    /// A request that got no answer is assumed never to have arrived.
     SilenceIsNever,
-    /// Expiry is told without a tombstone having been committed.
+    /// A value is reported as expired without a tombstone having been committed.
     ExpiryByOwnClock,
 }
 

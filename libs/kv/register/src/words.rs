@@ -1,4 +1,4 @@
-//! Messages in words, for counterexamples and for traces of simulated clusters.
+//! Messages as readable text, for counterexamples and for traces of simulated clusters.
 
 use crate::message::Request;
 use crate::{Ballot, State};
@@ -14,7 +14,7 @@ pub fn ballot(ballot: Ballot, epoch_ms: u64) -> String {
     format!("{ms}.{counter}/{}", ballot.incarnation)
 }
 
-/// A request. `state` says as much of a state as the reader needs.
+/// A request as text. `state` formats the state that it carries, if any.
 #[must_use]
 pub fn request(request: &Request, epoch_ms: u64, state: impl Fn(&State) -> String) -> String {
     let short = |ballot| self::ballot(ballot, epoch_ms);

@@ -70,7 +70,7 @@ impl Evidence {
                 Some(_) => {}
             }
         }
-        // All homes that know nothing are proof enough: whatever was chosen before they were asked is on at least one of them.
+        // If all homes answered and hold nothing, there is no doubt: whatever was chosen before they were asked is on at least one of them.
         if newest.is_zero() && homes_heard == homes {
             evidence.doubt.clear();
         }
@@ -82,7 +82,7 @@ impl Evidence {
         self.state.as_ref().is_some_and(|state| state.fence < self.fence)
     }
 
-    /// The newest state with the highest fence: what a change is made of, at a ballot of its own.
+    /// The newest state with the highest fence: the basis for a change at a new ballot.
     pub(super) fn with_fence(&self) -> Option<State> {
         let mut state = self.state.clone()?;
         state.fence = state.fence.max(self.fence);

@@ -5,8 +5,8 @@
 //! when it promised, and takes nothing below. So the next change may be made of the remembered state and accepted at the reserved ballot
 //! at once. If another coordinator has changed the key meanwhile, it did so above the reservation, and the nodes refuse ours.
 //!
-//! What is remembered may *propose*, it never *answers*: a refusal or a read from here could be older than what another coordinator
-//! has committed since. Each entry is used once, so no ballot is proposed twice. Losing entries costs a round trip and nothing else.
+//! A remembered state is used only for proposals, never for answers: it could be older than what another coordinator has committed since.
+//! Each entry is used once, so no ballot is proposed twice. Losing entries costs a round trip and nothing else.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub const FRESH_MS: u64 = 1_000;
 /// How much a coordinator remembers. What was changed longest ago goes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct MemoryLimits {
-    /// Keys. Default 10,000: with reservations fresh for a second, that many changes a second of different keys.
+    /// Keys. Default 10,000: reservations stay fresh for a second, so this covers changes of 10,000 different keys per second.
     pub entries: usize,
     /// Bytes of keys and states, [`ENTRY_BYTES`] for each entry included. Default 16 MiB.
     pub bytes: usize,
@@ -92,7 +92,7 @@ impl Memory {
             return;
         }
         self.take(key);
-        // Counted from the last one: an empty memory starts anew, and memories that hold the same are equal more often.
+        // Numbering continues from the last entry, not from a counter, so that memories with the same entries compare equal more often.
         let number = self.order.last_key_value().map_or(0, |(last, _)| last + 1);
         self.order.insert(number, key.clone());
         self.entries.insert(key.clone(), (number, remembered));

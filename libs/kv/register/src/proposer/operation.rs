@@ -18,7 +18,7 @@ use crate::change::{self, Answer, Command};
 use crate::message::Request;
 use crate::state::{Key, RequestId, State};
 
-/// A larger value refutes no waiting change: comparing it with many would take long.
+/// Larger values are not used to refuse waiting changes, because comparing them with many changes would be slow.
 const REFUTES_MAX_BYTES: usize = 2_048;
 
 /// The round of requests whose answers do not matter.
@@ -32,7 +32,7 @@ enum Timer {
     Spare,
     /// Stop waiting for this round.
     Phase,
-    /// Begin what was put off.
+    /// The pause before a retry is over.
     Pause,
 }
 
@@ -80,12 +80,11 @@ impl LostChange {
 enum Purpose {
     /// The command's own change.
     Change { answer: Answer },
-    /// No change of the command's: the state that a refusal, a read or the answer to a repeated request rests on is committed before it
-    /// is told.
+    /// The command makes no change. A refusal, a read or a repeated request commits the state that its answer rests on before it answers.
     Confirm { answer: Answer },
     /// Settling a lost change: it is part of what is being committed.
     Adopt { lost: LostChange },
-    /// Settling a lost change: an older state is committed above it, after which it is dead for certain.
+    /// Settling a lost change: an older state is committed above it, after which the change can never be chosen.
     Bury { lost: LostChange },
 }
 
@@ -143,7 +142,7 @@ pub struct Operation {
     key: Key,
     command: Command,
     retry: Retry,
-    /// Another attempt may have been made from this time on, and the lineage must reach back to it before this one is made.
+    /// The earliest time at which another attempt may have been made. This attempt proceeds only if the lineage reaches back that far.
     other_attempts_from: Option<HlcTime>,
     /// Time of the first ballot used.
     first_ballot: Option<HlcTime>,
@@ -206,7 +205,7 @@ impl Operation {
     ) -> Self {
         let may_be_one = match command {
             Command::Get => true,
-            // Whether one ack made a change cannot be told later, so what is to take effect once is a quorum's business.
+            // With a single ack, a retry cannot tell whether the change was made. So a put that must take effect only once uses a quorum.
             Command::Put { fence: None, .. } => !retry.is_clients(),
             _ => false,
         };
@@ -235,8 +234,8 @@ impl Operation {
         }
     }
 
-    /// The identity change: commits the newest state again at a new ballot, after which older promises and half-done writes are in no one's
-    /// way. Answers what a get would.
+    /// The identity change: commits the newest state again at a new ballot, which supersedes older promises and partial writes. Answers
+    /// what a get would.
     #[must_use]
     pub fn settle(key: Key, request: RequestId, members: Members) -> Self {
         let retry = Retry::Never(request);
@@ -261,8 +260,8 @@ impl Operation {
         self.retry.request()
     }
 
-    /// What another change of the same key is refused with on the state that this operation's answer rests on; none when it is not, when
-    /// that is not known, or when the value is too large to be compared with many waiting changes.
+    /// The refusal that another change of the same key gets on the state that this operation's answer rests on. None if the change is not
+    /// refused, if the state is not known, or if the value is too large to be compared with many waiting changes.
     ///
     /// A quorum held that state at some moment after this operation was started and before it ended. So the refusal holds for every change
     /// that was asked for before this one was started and is not answered yet, and for no other.
@@ -275,7 +274,7 @@ impl Operation {
         change::timeless_refusal(change, state.filter(|state| is_quick_to_compare(state))?, request)
     }
 
-    /// The state that its last round has brought to a quorum, if it is one that it [refutes](Self::refutes) others by.
+    /// The state that its last round wrote to a quorum, if that state is small enough for [refutes](Self::refutes).
     #[must_use]
     pub fn wrote(&self) -> Option<&State> {
         match (&self.settled, &self.round.request) {
@@ -292,7 +291,7 @@ impl Operation {
         &self.key
     }
 
-    /// Takes one event, gives what is to be done about it. After [`Action::Done`] nothing more comes.
+    /// Handles one event and returns the actions to take. No actions follow [`Action::Done`].
     pub fn handle(&mut self, coordinator: &mut Coordinator, now_unix_ms: u64, event: Event) -> Vec<Action> {
         let mut cx = Context {
             coordinator,
@@ -302,7 +301,7 @@ impl Operation {
         if matches!(self.phase, Phase::Ended) {
             return cx.actions;
         }
-        // A process that was suspended goes on from here, too late to send anything more.
+        // A suspended process may resume here after the deadline, when it must not send anything more.
         if now_unix_ms > self.deadline_unix_ms {
             self.give_up(&mut cx, "the deadline has passed");
             return cx.actions;

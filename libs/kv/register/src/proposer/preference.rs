@@ -1,4 +1,4 @@
-//! Which of two coordinators is preferred for a key: for liveness only, nothing is safe because of it.
+//! Which of two coordinators is preferred for a key: this helps liveness, and safety does not depend on it.
 //!
 //! Two coordinators that change one key at the same time refuse each other. If both come back at once, they do so again; so the one that
 //! is not preferred pauses longer ([`DEFERENCE`](super::DEFERENCE)), and the other gets through. Preference is a rendezvous hash

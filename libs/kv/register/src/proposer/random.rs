@@ -9,7 +9,7 @@ impl SplitMix64 {
         Self(seed)
     }
 
-    /// A number from 0 to `most`. The remainder favours small ones by less than most / 2^64: nothing for a pause.
+    /// A number from 0 to `most`. The remainder favours small ones by less than most / 2^64: negligible for a pause.
     pub(super) fn up_to(&mut self, most: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.0;

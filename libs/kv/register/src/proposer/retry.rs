@@ -1,4 +1,4 @@
-//! How an operation is named, and what is known of other attempts at the same thing.
+//! An operation's request id, and what is known of other attempts at the same request.
 
 use crate::ballot::HlcTime;
 use crate::state::RequestId;
@@ -8,7 +8,7 @@ use super::memory::FRESH_MS;
 /// The name of an operation, and which other attempts carry the same name.
 ///
 /// A state remembers the ids of the changes it was made by ([`Lineage`](crate::state::Lineage)), so an attempt that finds its id there
-/// tells what came of it instead of doing it again. So together they take effect at most once, whatever overlaps.
+/// reports the earlier result instead of making the change again. So the request takes effect at most once, even if attempts overlap.
 ///
 /// Refusals leave no trace. A refused repetition says nothing of an earlier attempt that is still under way, which may yet find what it
 /// expects. A client for which a refusal has to be final therefore repeats a request only after the attempt before has ended. An operation

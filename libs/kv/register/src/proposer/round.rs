@@ -66,7 +66,7 @@ impl Round {
         self.slots[rank] == Slot::Unasked
     }
 
-    /// Notes an answer; the ballot of a corruption, if that is what it is. A second answer to one question is ignored.
+    /// Records an answer. For [`Reply::Corrupt`] it returns the ballot as an error. A second answer to one question is ignored.
     pub(super) fn answer(&mut self, rank: usize, reply: Reply) -> Result<(), Ballot> {
         if self.slots.get(rank) != Some(&Slot::Waiting) {
             return Ok(());
@@ -197,7 +197,8 @@ impl Round {
         self.slots.iter().all(Slot::is_harmless)
     }
 
-    /// True while it may still turn out so: no node is known to have taken it, or to have failed after it may have arrived.
+    /// True while [`Self::as_if_never_sent`] may still become true: no node is known to have taken it, or to have failed after it may have
+    /// arrived.
     pub(super) fn may_be_as_if_never_sent(&self) -> bool {
         let harmless = |slot: &Slot| slot.is_harmless() || *slot == Slot::Waiting;
         self.slots.iter().all(harmless)
@@ -205,7 +206,7 @@ impl Round {
 }
 
 impl Slot {
-    /// True when it tells a state in full, and this is its digest.
+    /// True when the node sent a full state with this digest.
     fn tells(&self, digest: u64) -> bool {
         match self {
             Self::Held(Held {

@@ -3,10 +3,10 @@
 //! *Turns*: without them, the changes of one coordinator would refuse each other at the nodes.
 //!
 //! *Refusals*: of many clients that send a CAS of one hot key, each expects a value that only one of them can still replace. If each had to
-//! ask the nodes to be told so, the key would spend its time on refusals. So a change that has ended refuses the changes that were waiting
-//! before it began and that the state it ended on refutes ([`Operation::refutes`]). That is no answer from memory: a quorum held that state
-//! at some moment while they were waiting. At most [`REFUSED_AT_ONCE`] are refused at a time: refused clients come back at once, and all
-//! but one of them in vain.
+//! ask the nodes to be told so, the key would spend its time on refusals. So when a change ends, its final state is used to refuse the
+//! changes that were already waiting when it began ([`Operation::refutes`]). A state *refutes* a change that would be refused on it. Such a
+//! refusal is not stale: a quorum held that state at some moment while they were waiting. At most [`REFUSED_AT_ONCE`] are refused at a
+//! time: refused clients come back at once, and all but one of them in vain.
 //!
 //! *Order*: the change that has waited longest is refused or has its turn first. But a change that the last known state does not refute
 //! goes before those it does, whose turn would be spent on a refusal.
@@ -16,7 +16,7 @@
 //!
 //! *Blind writes* need not know what is there, so those that wait have a turn together ([`goes_together`]), and more may join them
 //! meanwhile. Each is sent as it comes, at a ballot above those before it, and the nodes take one after the other. Otherwise a key that
-//! many clients write would have one write per way to the disk and back. They wait behind any other waiting change that is not refuted, so
+//! many clients write would have one write per round trip to the disk. They wait behind any other waiting change that is not refuted, so
 //! that a stream of writes keeps no other change from its turn. A blind write that comes alone has the turn alone, and is made of the
 //! remembered state.
 //!
@@ -29,8 +29,8 @@ use super::{Operation, Retry};
 use crate::change::{self, Answer, Command};
 use crate::state::{Key, RequestId, State};
 
-/// Most changes that one turn refuses. The refused clients compete for the next turn with the client that had this one: a few are fair to
-/// both sides, and each more is another request that fails.
+/// Most changes that one turn refuses. The refused clients retry, and compete for the next turn with the client that had this one. A small
+/// number is fair to both sides, and each further refusal only adds a request that fails.
 pub const REFUSED_AT_ONCE: usize = 3;
 
 /// How many waiting changes are looked at when a turn ends, from the front of the queue.
@@ -45,7 +45,7 @@ pub fn goes_together(command: &Command, retry: Retry) -> bool {
     command.is_blind() && !retry.is_clients()
 }
 
-/// What a waiting change lets others know: enough to tell whether a state refutes it.
+/// A description of a waiting change: enough to tell whether a state refutes it.
 #[derive(Debug, Clone)]
 pub struct Change {
     command: Command,
@@ -64,7 +64,7 @@ impl Change {
         }
     }
 
-    /// This command, under this name.
+    /// Describes `command`, whose request id is in `retry`.
     #[must_use]
     pub fn new(command: Command, retry: Retry) -> Self {
         Self {
@@ -116,7 +116,7 @@ struct Queue<W> {
     waiting: VecDeque<Waiting<W>>,
     /// How many changes have a turn.
     active: usize,
-    /// They share it, and others may join them.
+    /// The active changes are blind writes that share the turn, and others may join them.
     together: bool,
     /// How often the turn was held.
     holds: u64,

@@ -49,14 +49,14 @@ impl Operation {
         Outcome::Unknown { reason }
     }
 
-    /// The deadline: says what is known.
+    /// Ends the operation at its deadline. The outcome is unknown if the change may have taken effect, and unavailable otherwise.
     pub(super) fn give_up(&mut self, cx: &mut Context<'_>, why: &str) {
         let reason = match &self.round.trouble {
             Some(trouble) => format!("{why}; the last trouble: {trouble}"),
             None => why.to_owned(),
         };
         let maybe_done = match &self.phase {
-            // What is confirmed may be what an earlier attempt did.
+            // The state being confirmed may contain the change of an earlier attempt.
             Phase::Accept {
                 purpose: Purpose::Confirm { answer },
                 ..

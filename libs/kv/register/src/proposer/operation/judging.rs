@@ -87,14 +87,14 @@ impl Operation {
         };
         let copies = evidence.holders.len();
         if self.consistency == Consistency::One {
-            // A spare holds nothing of most keys: its word that there is nothing counts only when no home is left to say otherwise.
+            // A spare holds nothing of most keys: its empty answer counts only when no home can still answer.
             let home_heard = self.round.held().any(|(rank, _)| rank < self.members.homes);
             if evidence.newest.is_zero() && !home_heard && self.round.waiting() > 0 {
                 return;
             }
             return self.answered(cx, answer, copies);
         }
-        // What a node dropped, what has ended, or a fence that is missing: only settled by a change.
+        // A read cannot resolve an expired value, a possibly dropped record or a missing fence. These need a prepare.
         let ended = expired && !bites(Tooth::ExpiryByOwnClock);
         let doubtful = !evidence.doubt.is_empty() && !bites(Tooth::ForgottenWitnessInRead);
         if ended || doubtful || evidence.forgets_a_fence() {
@@ -156,7 +156,8 @@ impl Operation {
         self.answered(cx, refusal, copies);
     }
 
-    /// Only some hold the newest state: it may not be told before a quorum does, or a later read could un-read it.
+    /// Writes back a newest state that only some nodes hold. It must reach a quorum before it is returned, or a later read could return an
+    /// older one.
     fn write_back(&mut self, cx: &mut Context<'_>, holders: &[usize], ballot: Ballot, state: State, answer: Answer) {
         let request = Request::Accept {
             ballot,
@@ -234,20 +235,20 @@ impl Operation {
             _ => change::apply(&self.command, state.as_ref(), ballot, self.request()),
         };
         let is_new = matches!(earlier, EarlierAttempt::NotMade) && answer.tells_of_a_change();
-        // Some minority may have taken an earlier attempt, which could still come through. Nothing is told before it is dead.
+        // A minority may have accepted an earlier attempt, which could still be chosen. Do not answer until that is ruled out.
         let may_come_through = self.retry.may_be_repetition()
             && self.command != Command::Get
             && !matches!(earlier, EarlierAttempt::Made(_));
         let next = next.map(|mut next| {
             if state.is_none() {
-                // Made of nothing, as `nothing` is.
+                // There is no previous state. As in `nothing`, changes up to the floor may have been dropped and are unknown.
                 next.lineage.since = next.lineage.since.max(evidence.floor);
             }
             next
         });
         match next {
             Some(next) if is_new => self.start_accept(cx, ballot, next, Purpose::Change { answer }, Basis::Promises),
-            // A tombstone for what has ended: committing it again is committing it once.
+            // A tombstone for an expired value. Committing it is idempotent.
             Some(next) => self.start_accept(cx, ballot, next, Purpose::Confirm { answer }, Basis::Promises),
             None if agreed && !self.settle && !may_come_through => {
                 self.settled = state.map_or(Settled::Nothing, Settled::Found);
@@ -285,8 +286,8 @@ pub(super) fn known(doubt: &Doubt, before: &Doubt) -> bool {
     doubt.iter().all(|(rank, floor)| before.get(rank) == Some(floor))
 }
 
-/// The committed form of "there is nothing". What was there up to the floors may have been dropped, and is not known; nothing after them
-/// is part of it.
+/// The tombstone to commit when no node reported a state. Changes up to `floor` may have been dropped, so its lineage leaves them unknown.
+/// No later change is part of it.
 pub(super) fn nothing(ballot: Ballot, floor: Ballot) -> State {
     let lineage = Lineage {
         since: floor,

@@ -49,7 +49,8 @@ impl Operation {
         }
     }
 
-    /// A client's request that needs a second ballot starts over, and the client may have sent another attempt since the first.
+    /// Records that a ballot is used. From the second ballot on, a client's request must look for other attempts: the client may have sent
+    /// one since the first ballot.
     fn uses(&mut self, ballot: Ballot) {
         if self.retry.is_clients() {
             self.other_attempts_from = self.other_attempts_from.or(self.first_ballot);
@@ -57,8 +58,8 @@ impl Operation {
         }
     }
 
-    /// Makes the change of the remembered state, at the reserved ballot. Where that state refuses the command, the nodes are asked, as only
-    /// they may refuse it. False when nothing usable is remembered: the command goes the ordinary way.
+    /// Applies the command to the remembered state, and proposes the result at the reserved ballot. Where that state refuses the command,
+    /// the nodes are asked, as only they may refuse it. False when nothing usable is remembered: the command goes the ordinary way.
     fn propose_remembered(&mut self, cx: &mut Context<'_>) -> bool {
         let Some(remembered) = cx.coordinator.memory.take(&self.key) else {
             return false;
@@ -103,7 +104,7 @@ impl Operation {
 
     fn begin_blind(&mut self, cx: &mut Context<'_>) {
         let Some(ballot) = self.draw(cx) else { return };
-        // Only blind commands come here, and each of those makes a state of nothing.
+        // Only blind commands come here, and each of them yields a state without needing the previous one.
         let Some(state) = change::blind_state(&self.command, ballot, self.request()) else {
             return self.begin_change(cx);
         };
@@ -239,8 +240,8 @@ impl Operation {
         });
     }
 
-    /// How many homes a read asks for their states. The others tell a digest, for which they need neither read nor send the state. They are
-    /// so many that every quorum of homes has one of them: no digest waits for one particular node.
+    /// How many homes a read asks for their states. The others tell a digest, for which they need neither read nor send the state. Enough
+    /// homes send their states that every quorum of homes includes one, so a read never depends on one particular node.
     pub(super) fn tellers(&self) -> usize {
         let homes = self.members.homes;
         let all_tell = self.request().0.is_multiple_of(READS_IN_FULL);

@@ -17,12 +17,12 @@ impl Operation {
         let (ballot, purpose, basis) = (*ballot, purpose.clone(), *basis);
         let acks = self.round.acks();
         let needed = match purpose {
-            // Only what a majority has passed by is dead for certain.
+            // The lost change is ruled out only once a majority has accepted a higher ballot.
             Purpose::Bury { .. } => self.members.quorum(),
             _ => self.needed(),
         };
         if acks >= needed {
-            // What fewer than a quorum took is not chosen, and the round of a burial is not the last one.
+            // A state is chosen only with a quorum. After a `Bury` the operation starts over, so its answer does not rest on that state.
             if acks >= self.members.quorum() && !matches!(purpose, Purpose::Bury { .. }) {
                 self.settled = Settled::Accepted;
             }
@@ -58,7 +58,7 @@ impl Operation {
 
         self.seen = self.seen.max(self.round.higher);
         if basis == Basis::Nothing && self.round.fenced {
-            // Not blindly, then: a change reads the fence and keeps it.
+            // A fence refused the blind write. Retry with a prepare, which reads the fence and keeps it.
             self.consistency = Consistency::Quorum;
             self.by_change = true;
         }
@@ -84,7 +84,8 @@ impl Operation {
         asked && bites(Tooth::ReservationByRepetition)
     }
 
-    /// Only for a tooth: sends once more what was just chosen, for a reservation. Should it be refused by now, what became of it is learnt.
+    /// Only for a tooth: sends once more what was just chosen, for a reservation. If the nodes refuse it now, it is handled like a lost
+    /// change.
     fn ask_again(&mut self, cx: &mut Context<'_>, answer: Answer, basis: Basis) {
         if let Request::Accept { ballot, state, .. } = self.round.request.clone() {
             let lost = LostChange::new(ballot, basis, answer);
@@ -92,8 +93,8 @@ impl Operation {
         }
     }
 
-    /// Whether a lost blind write may be called done because a later blind write of this coordinator has replaced it: a state is chosen
-    /// that goes back to one at a later ballot.
+    /// Whether a lost blind write may be reported as done because a later blind write of this coordinator has replaced it. That is so once
+    /// a state is chosen that descends from the later write.
     ///
     /// The later write drew its ballot after the lost one had, so it takes effect while the lost one is under way, and it reads nothing.
     /// Whether the lost write was chosen or not, every history in which it took effect right before the later one fits all answers.
@@ -119,12 +120,13 @@ impl Operation {
             return;
         };
         if !evidence.doubt.is_empty() && !known(&evidence.doubt, &self.doubt) {
-            // As in a prepare: what was handed over shows on the homes when they are asked after it.
+            // As in a prepare, ask again: a record that a spare has handed over and dropped is on the homes by now.
             self.doubt = evidence.doubt;
             self.seen = self.seen.max(ballot);
             return self.begin_learn(cx, lost.clone());
         }
-        // Chosen, then collected everywhere? Where something is held, its lineage tells; where nothing is, only the floors do.
+        // The change may have been chosen and then collected everywhere. If a state exists, its lineage tells. If none does, the floors are
+        // the only evidence.
         let dropped = evidence.floor >= lost.ballot && !bites(Tooth::LearnIgnoresDropped);
         if evidence.newest.is_zero() && dropped {
             return self.unknown(cx, "the key is gone, and a replica may have held the change before");
@@ -132,7 +134,7 @@ impl Operation {
         let newest = evidence.newest;
         let state = evidence.with_fence().unwrap_or_else(|| nothing(ballot, evidence.floor));
         let descent = match state.lineage.descent(lost.ballot) {
-            // What was made before ours cannot be made of it.
+            // A state at a lower ballot cannot descend from our change.
             Descent::Unknown if newest < lost.ballot => Descent::NotPart,
             descent => descent,
         };
@@ -140,9 +142,8 @@ impl Operation {
         match descent {
             // It is in the newest state (maybe with other changes on top): commit that, and it has taken effect.
             Descent::Part => self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, Basis::Promises),
-            // Had it been chosen, every later change made through a prepare would have met it and be made of it; blind writes, which
-            // meet nothing, are excluded by the lineage. So it was not chosen. Once the newest state is committed above it, every quorum
-            // has passed it by: it is dead for certain.
+            // Had the change been chosen, every later change made through a prepare would descend from it. The lineage rules out a blind
+            // write in between. So it was not chosen. Once the newest state is committed at a higher ballot, it never can be.
             Descent::NotPart => self.start_accept(cx, ballot, state, Purpose::Bury { lost }, Basis::Promises),
             Descent::Unknown if self.is_overwritten(&lost, &state.lineage) => {
                 if evidence.holders.len() >= self.members.quorum() {

@@ -1,4 +1,4 @@
-//! Whose turn it is, and who needs none.
+//! The order of turns, and waiting changes that are refused without a turn.
 
 use serde_json::json;
 
@@ -9,7 +9,7 @@ fn swap(old: u64, request: u64) -> Change {
     Change::new(cas(json!(old), "0"), never(request))
 }
 
-/// The one who has the turn ends with this.
+/// Ends the current turn with the operation `ended`, and passes the turn on.
 fn passed_on<W>(turns: &mut Turns<W>, ended: Option<&Operation>) -> Option<(W, Began)> {
     let next = turns.leave(&key()).then(|| turns.next(&key(), ended)).flatten();
     assert!(turns.next(&key(), ended).is_none(), "nobody goes along with a swap");
