@@ -32,7 +32,7 @@ impl Slots {
         }
     }
 
-    /// Room for so many operations, held until it is dropped.
+    /// Reserves slots for this many operations, until the permit is dropped.
     pub(crate) fn take(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
         let wanted = u32::try_from(self.needed(operations)).unwrap_or(u32::MAX);
         Arc::clone(&self.free)

@@ -24,7 +24,7 @@ pub enum OpError {
     /// A part of the call has the wrong shape; the text names it.
     #[error("{0}")]
     Invalid(String),
-    /// A change is named in a way that cannot be used.
+    /// The request id or attempt number of a change is invalid.
     #[error("{field}: {problem}")]
     Named {
         /// The header or field.
@@ -57,7 +57,7 @@ pub enum OpError {
         /// What happened last.
         reason: String,
     },
-    /// Enough members of etcd answer, but they do not take it.
+    /// Enough members of etcd answer, but they refuse the request.
     #[error("{0}; nothing was changed")]
     Refused(String),
     /// It may or may not have taken effect.
@@ -165,7 +165,7 @@ impl RegisterAnswer {
         }
     }
 
-    /// As the operation's own call is answered.
+    /// The answer that the operation would get as a single call.
     pub(crate) fn for_op(self, op: &BatchOp, rf: usize) -> Result<OpAnswer, OpError> {
         match op {
             BatchOp::Get { .. } => self.for_get().map(OpAnswer::Found),

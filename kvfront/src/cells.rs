@@ -141,7 +141,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Only a get can do without a quorum.
+    /// Only a get may run without a quorum.
     fn consistency(&self) -> Consistency {
         if self.command.command == Command::Get {
             self.command.consistency
@@ -169,7 +169,7 @@ impl<'a> Operation<'a> {
             return Ok(change::repeated(command, state, made, ballot));
         }
 
-        // An absent cell may have had a tombstone that was removed, by a clock that is ahead.
+        // An absent cell may have had a tombstone. A kvfront whose clock is ahead may have removed it early.
         let ago = |ms| ballot_at(ballot.time.unix_ms().saturating_sub(ms));
         let remembered_ms = TOMBSTONE_KEEP_MS.saturating_sub(self.clocks.max_skew_ms());
         let forgotten = state.map_or(ago(remembered_ms), |state| state.lineage.since);

@@ -68,11 +68,12 @@ impl Clocks {
         self.lock().clock.incarnation()
     }
 
-    /// By how many milliseconds the hybrid clock is ahead of the wall clock, when that is more than merging allows. Then the wall clock was
-    /// further ahead itself, and has been set back.
+    /// How far the hybrid clock is ahead of the wall clock, in milliseconds, if that exceeds the allowed skew. This means that the wall
+    /// clock was ahead and has been set back.
     ///
-    /// The hybrid clock does not follow it, as ballots may only rise: a lost change is buried by one at a higher ballot, a repetition finds
-    /// what came after its first ballot, and a node's floor is put above all ballots seen. Only a restart of this kvfront sets it back.
+    /// The hybrid clock does not go back with it, because three things rely on rising ballots. A change at a higher ballot supersedes a
+    /// lost one. A retry finds what came after its first ballot. A node's floor is set above all ballots seen. Only a restart of this
+    /// kvfront resets the hybrid clock.
     #[must_use]
     pub fn ahead_of_wall_ms(&self) -> Option<u64> {
         let last = self.lock().clock.last();
@@ -87,13 +88,13 @@ impl Clocks {
     }
 
     fn lock(&self) -> MutexGuard<'_, Coordinator> {
-        // A panic inside a step could leave what is remembered about one key half-made; what is remembered may only propose, never
-        // answer, so going on is safe.
+        // A panic inside a step could leave the remembered state of one key incomplete. Continuing is safe, because that state is only used
+        // for proposals, never for answers.
         self.coordinator.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What to do about a wall clock that was ahead and was mended, which the nodes go on refusing.
+/// The error message for a wall clock that was ahead and has been corrected. The nodes keep refusing this kvfront until it restarts.
 pub(crate) fn set_back_error(ahead_ms: u64) -> String {
     format!(
         "this machine's clock was set back, and the versions drawn before are {ahead_ms} ms ahead of it; restart this kvfront"

@@ -177,7 +177,7 @@ impl Program for Config {
         Some(self.listen)
     }
 
-    /// One processor is left to the kernel, which has as much to do with the messages, and to who else is there.
+    /// Leaves one processor to other programs and to the kernel, which spends as much time on the messages as kvfront does.
     fn worker_threads(processors: usize) -> usize {
         processors.saturating_sub(1).max(1)
     }

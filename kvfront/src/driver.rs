@@ -21,8 +21,8 @@ use crate::turns::{Refusals, Turn};
 
 /// Beyond the operation's own deadline, how long until it is given up as unknown. Only reached when the state machine forgets a timer.
 const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
-/// No accept is sent this shortly before an operation's deadline. One that is under way at the deadline makes the outcome unknown, even
-/// where every node has refused the change until then. Healthy nodes answer in less.
+/// No accept is sent this close to an operation's deadline. An accept in flight at the deadline makes the outcome unknown, even if every
+/// node has refused the change so far. Healthy nodes answer within this margin.
 const ACCEPT_MARGIN: Duration = SUSPECT_AFTER;
 
 /// Operations that one task drives, each under a number that the task has given it.
@@ -39,11 +39,11 @@ pub(crate) struct Driver<'a> {
     timers: BinaryHeap<Reverse<(Instant, u32, Timer)>>,
     /// What has arrived, and is next to be looked at.
     events: Vec<(u32, Event)>,
-    /// Failures of what an operation wanted to send when it was too late.
+    /// Failure events for accepts that were not sent because the deadline was too close.
     unsent: VecDeque<Event>,
     outbox: Outbox,
     ended: Vec<(u32, Outcome)>,
-    /// Given to clients by the operations in `ended`.
+    /// The refusals that the operations in `ended` gave to waiting changes.
     refusals: Vec<Refusals>,
     /// Runs out no later than the first timer. Reset only when it has run out: most operations end long before.
     sleep: Option<Pin<Box<Sleep>>>,
@@ -54,7 +54,7 @@ pub(crate) struct Running {
     pub(crate) kind: OpKind,
     pub(crate) operation: Operation,
     pub(crate) preference: Arc<Preference>,
-    /// For a change: passed on at its end.
+    /// The turn of a change. It is passed on when the change ends.
     pub(crate) turn: Option<Turn>,
     pub(crate) started: Instant,
     /// The last failure.
@@ -107,13 +107,13 @@ impl<'a> Driver<'a> {
         self.events.push((number, Event::Start));
     }
 
-    /// Goes on until some of the operations have ended: their outcomes, by number. Empty when none is running. Cancel-safe.
+    /// Runs until at least one operation has ended, and returns the outcomes by number. Empty when none is running. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Vec<(u32, Outcome)> {
         loop {
             self.work();
             if !self.ended.is_empty() || self.running_now == 0 {
-                // The refused clients are answered first. Whoever is answered first sends its next change first, and the key's turn is kept
-                // for a moment for the first change that arrives: the client that has just had the turn would take it again and again.
+                // Answer the refused clients first. The client that is answered first sends its next change first, and the key's turn is
+                // held briefly for the first change that arrives. Otherwise the client that just had the turn would win it every time.
                 while let Some(refusals) = self.refusals.last_mut() {
                     refusals.answered().await;
                     self.refusals.pop();
@@ -132,14 +132,14 @@ impl<'a> Driver<'a> {
             for (number, event) in events.drain(..) {
                 self.step(number, event, now);
             }
-            // Kept for its memory.
+            // Reuse the allocation.
             self.events = events;
         }
         self.transport.send_all(&mut self.outbox);
     }
 
-    /// One event, and the failures of messages that it asked for too late. Those come before any other event: else a deadline among the
-    /// others would take these messages for being under way.
+    /// Handles one event, then the failures of accepts that were too late to send. Those go before any other event. Otherwise a deadline
+    /// event would count the unsent accepts as in flight.
     fn step(&mut self, number: u32, event: Event, now: Instant) {
         self.step_once(number, event, now);
         while let Some(failed) = self.unsent.pop_front() {

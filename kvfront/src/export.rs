@@ -10,7 +10,7 @@ use crate::scan::{self, ScanRange};
 
 /// Keys whose nodes are asked at a time.
 const PARALLEL_KEYS: usize = 256;
-/// How often a key is read again because it has changed between the two questions.
+/// How often a key is read again because it changed between reading its value and reading its expiry.
 const REREADS_MAX: usize = 3;
 
 pub(crate) async fn page(front: &Front, range: ScanRange) -> Result<ExportPage, OpError> {
@@ -35,7 +35,7 @@ async fn completed(front: &Front, mut item: Item) -> Result<Option<ExportItem>, 
         let copies = front.copies(&key, |node| !front.transport.is_suspected(node)).await;
         let states = copies.iter().filter_map(|(_, held)| held.state.as_ref());
         let is_its = |state: &&State| Some(state.version.into()) == item.version;
-        // A key that is written without pause gets the expiry of its next value.
+        // If the key still changes after the last reread, use the expiry of the newest value.
         let newest = states
             .clone()
             .max_by_key(|state| state.version)

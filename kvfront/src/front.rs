@@ -43,7 +43,7 @@ pub struct Front {
     turns: Arc<Turns>,
 }
 
-/// A change as its client named it, so that sending it again does not make it again.
+/// A client's request id for a change, so that a retry does not apply the change twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClientRequest {
     /// Drawn at random by the client for one change of one key, and the same in every attempt. Not 0 ([`RequestId::NOBODY`]).
@@ -120,7 +120,7 @@ impl Front {
         }
     }
 
-    /// True once, of every preference list, the clocks of a quorum are known: a new ballot is then above all that were acknowledged.
+    /// True once the clocks of a quorum of every preference list are known. A new ballot is then above all acknowledged ones.
     #[must_use]
     pub fn is_learnt(&self) -> bool {
         if self.serving.load(Ordering::Relaxed) {
@@ -170,7 +170,7 @@ impl Front {
     async fn learn(&self) -> Result<(), NotStarted> {
         let mut news = self.transport.news();
         let patience = Duration::from_millis(self.limits.deadline_ms).saturating_sub(START_MARGIN);
-        // A node that votes for the first time is news.
+        // `news` fires when a node votes for the first time.
         let learnt = timeout(patience, news.wait_for(|()| self.is_learnt())).await.is_ok();
         if learnt {
             return Ok(());
@@ -400,7 +400,7 @@ impl Front {
         driver.start(0, running);
         match driver.next().await.pop() {
             Some((_, outcome)) => outcome,
-            // Never: what was started ends.
+            // Unreachable: every started operation ends.
             None => Outcome::Unknown {
                 reason: "the operation got lost".to_owned(),
             },
@@ -411,7 +411,7 @@ impl Front {
 /// The name of an operation: its client's, or a random one.
 pub(crate) fn retry_of(request: Option<ClientRequest>, clocks: &Clocks) -> Retry {
     match request {
-        // Zero is no request's id. It is drawn once in 2^64; 1 stands in for it.
+        // Zero is not a valid request id, so 1 replaces it (a chance of one in 2^64).
         None => Retry::Never(RequestId(rand::random::<u64>().max(1))),
         Some(ClientRequest {
             id,

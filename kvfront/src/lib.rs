@@ -5,8 +5,8 @@
 //!
 //! A call goes down this list, and its answer up:
 //!
-//! - `api`: HTTP routes, which `openapi` describes. [`ops`]: calls checked and made commands of the register; `scan`, `export` and `watch`:
-//!   what their names say. [`answers`]: what the register answered, as an answer or error of the API.
+//! - `api`: HTTP routes, which `openapi` describes. [`ops`]: checks calls and turns them into register commands. `scan`, `export` and
+//!   `watch`: the calls on many keys. [`answers`]: turns the register's answer into an answer or error of the API.
 //! - `engine`: our own nodes, as below, or `on_etcd`, where `cells` runs the operations.
 //! - [`front`]: `admission`, and `turns` at a key; `driver`: runs an operation to its end.
 //! - [`ring`]: key → preference list. [`clocks`]: the hybrid clock.

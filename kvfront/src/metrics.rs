@@ -269,7 +269,7 @@ impl FrontMetrics {
         self.ops_running.inc();
     }
 
-    /// A change that was refused by what another one learnt.
+    /// Counts a waiting change that was refused based on the state that another change found.
     pub(crate) fn op_refuted(&self, kind: OpKind, outcome: &Outcome, took: Duration) {
         self.op_started();
         self.op_done(kind, outcome, took);

@@ -1,5 +1,5 @@
-//! The operations of the KV API, apart from HTTP: input is checked and made a command of the register, which [`crate::answers`] turns into
-//! an answer.
+//! The operations of the KV API, independent of HTTP. Each checks its input and builds a register command. [`crate::answers`] turns the
+//! outcome into an answer.
 //!
 //! Single calls and batches run through the same functions, so both answer alike.
 
@@ -289,7 +289,7 @@ fn acquire_command(ttl_sec: Option<f64>, owner: Option<&str>, attempt: Option<At
     if let Some(owner) = owner {
         kv_api::check_name("owner", owner)?;
     }
-    // Every attempt at one change asks for the same token, or the one that finds the lock taken would not know it as its own.
+    // Every attempt uses the same token. Otherwise a retry would not recognize the lock that an earlier attempt took.
     let token: Arc<str> = match attempt {
         Some(attempt) => attempt.name.lock_token().into(),
         None => format!("{:032x}", rand::random::<u128>()).into(),

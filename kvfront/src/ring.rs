@@ -3,9 +3,9 @@
 //! What it promises: the same set of node names and the same RF give the same lists in every kvfront and every version, whatever the
 //! order of `BACKENDS` (otherwise two coordinators would write one key to different homes). Every list names each node at most once.
 //!
-//! Nothing here leans on an unspecified hash: positions on the ring are [`stable_hash`], which `register` spells out and golden tests
-//! pin. `hashring` keeps the circle and is asked once, when the table is filled: its `get_with_replicas` answers *virtual* nodes and
-//! copies the whole ring per call, so we walk on until enough distinct nodes were met, and never ask it again.
+//! No unspecified hash is used: positions on the ring come from [`stable_hash`], which `register` defines and golden tests pin. `hashring`
+//! holds the circle and is only used to fill the table. Its `get_with_replicas` returns *virtual* nodes and copies the whole ring on each
+//! call. So we walk its result until we have enough distinct nodes, and later look-ups use only the table.
 
 mod backend;
 
@@ -143,7 +143,7 @@ impl Ring {
         &self.backends
     }
 
-    /// Names this ring: rings of other nodes, another RF or another way of spreading keys are called otherwise. URLs are no part of it.
+    /// Identifies this ring. The epoch changes with the node names, the RF and the partitioning, but not with the nodes' URLs.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.epoch
@@ -173,8 +173,8 @@ impl Ring {
         self.list_len - self.quorum()
     }
 
-    /// By node, the partitions in whose lists it is the first that is there. Every partition has such a node while no more are missing than
-    /// [`Self::may_be_missing`].
+    /// For each node, the partitions in whose lists it is the first available node. Every partition has such a node as long as at most
+    /// [`Self::may_be_missing`] nodes are missing.
     #[must_use]
     pub fn first_of(&self, is_there: impl Fn(usize) -> bool) -> Vec<Partitions> {
         let mut firsts = vec![Partitions::default(); self.backends.len()];
@@ -186,7 +186,7 @@ impl Ring {
         firsts
     }
 
-    /// Per node: of how many partitions it is a home.
+    /// For each node, the number of partitions that it is a home of.
     #[must_use]
     pub fn home_partitions(&self) -> Vec<usize> {
         let mut counts = vec![0; self.backends.len()];
@@ -207,7 +207,7 @@ fn walk(
     rf: usize,
     list_len: usize,
 ) -> Preference {
-    // `n` here means n + 1 virtual nodes: with all of them, every node is met.
+    // `get_with_replicas(_, n)` returns n + 1 virtual nodes. Asking for all of them reaches every node.
     let vnodes = circle
         .get_with_replicas(&start, circle.len() - 1)
         .expect("the ring holds at least one node");
@@ -228,11 +228,11 @@ fn walk(
     }
 }
 
-/// Part of what coordinators and nodes of all versions agree on, like the hash it is made with.
+/// Coordinators and nodes of all versions must agree on the epoch, so neither this text nor its hash may change.
 fn epoch_of(backends: &[Backend], rf: usize) -> Epoch {
     let mut text = format!("rf={rf} partitions={PARTITIONS} vnodes={VNODES_PER_NODE}");
     for backend in backends {
-        // Writing to a `String` cannot fail. No name contains a line's end.
+        // Writing to a `String` cannot fail. No name contains a newline.
         let _ = write!(text, "\n{}", backend.name);
     }
     Epoch(stable_hash(text.as_bytes()))

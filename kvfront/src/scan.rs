@@ -1,13 +1,13 @@
-//! Scans: pages of all nodes merged in key order, each key as a read of its own would answer it.
+//! Scans: merges the pages of all nodes in key order. Each key gets the value that a get would return.
 //!
 //! A scan has everything that was acknowledged before it began and not changed since, and no later read shows a value older than one in it.
 //! How:
 //!
-//! - A page says nothing about keys behind its last record. So only keys up to the smallest last key of the pages that are not at their
-//!   end are judged; the next round begins there. Every round asks all nodes for the same range, so that each range is judged from
-//!   answers that belong together.
-//! - A value is taken as it is when a quorum of its key's list holds exactly this one, and it has not expired: a get that asked those nodes
-//!   would find the same. All else (a copy behind, a value past its end, a possible tombstone) is read by a proper get.
+//! - A page says nothing about keys after its last record. So a round judges keys only up to the smallest last key among the pages that
+//!   have not reached the end. The next round begins there. Every round asks all nodes for the same range, so each range is judged from
+//!   answers of the same round.
+//! - A value is accepted if a quorum of its key's list holds exactly this value and it has not expired: a get from those nodes would find
+//!   the same. Every other case (a lagging copy, an expired value, a possible tombstone) is resolved by a regular get.
 //! - Nodes may be missing as long as every preference list still has a quorum among the others (RF = 2: one). Fewer is a 503: a scan
 //!   that silently lacks keys is worse than none. A node that does not vote counts as missing, whatever it holds.
 //! - While a node is missing, a record can be overlooked: its home was asked before a hand-over, and its spare after it had dropped the
@@ -29,7 +29,7 @@ use crate::transport::{ScanPage, why_not_voting};
 
 /// Doubtful keys that are read at a time.
 pub(crate) const PARALLEL_READS: usize = 32;
-/// Ranges one call goes through before it answers with fewer items than asked for, and a `next` (a desert of deleted keys).
+/// Most rounds in one call. After a long run of deleted keys, the call returns fewer items than requested, and a `next`.
 pub(crate) const ROUNDS_MAX: usize = 16;
 /// Times a range is asked again because a floor rose, or because a node that was to tell values did not answer.
 const PAGE_ROUNDS_MAX: usize = 4;
@@ -114,7 +114,7 @@ impl Items {
         if self.count > 0 {
             self.out.push(b',');
         } else {
-            // The others will be about as large.
+            // Reserve space on the assumption that the other items are about as large.
             let room = self.limit * (name.len() + value.len() + ITEM_BYTES);
             self.out.reserve(room.min(ANSWER_MAX_BYTES));
         }
@@ -158,7 +158,7 @@ fn judge<'a>(
 ) -> Verdict<'a> {
     let of_list = copies.iter().filter(|(node, _)| preference.rank_of(*node).is_some());
     if of_list.clone().all(|(_, record)| record.digest == 0) {
-        // Every quorum includes a home, so homes that all know nothing settle it.
+        // Every quorum includes a home. So the key is absent if all homes answered and none has it.
         let homes = &preference.nodes[..preference.homes];
         return if homes.iter().all(|&home| answered(home)) {
             Verdict::Absent
@@ -277,7 +277,7 @@ fn judge_all<'a>(
     judged
 }
 
-/// How many records to ask a node for that is a home of so many partitions, when `wanted` keys are to be judged.
+/// How many records to request from a node that is a home of `home_partitions` partitions, in order to judge `wanted` keys.
 fn page_limit(home_partitions: usize, wanted: usize) -> usize {
     // Binomial: each key is one of the node's with the same chance.
     let share = wanted * home_partitions / PARTITIONS;
@@ -285,17 +285,17 @@ fn page_limit(home_partitions: usize, wanted: usize) -> usize {
     (share + PAGE_DEVIATIONS * deviation).min(wanted) + PAGE_MARGIN
 }
 
-/// The pages of one range, by node, from answers that belong together; `None` for missing nodes, of which there are few enough.
+/// The pages of one range by node, all from the same round. Missing nodes are `None`; the call fails if there are too many.
 async fn stable_pages(front: &Front, range: &ScanRange, wanted: usize) -> Result<Vec<Option<ScanPage>>, OpError> {
     let nodes = front.transport.len();
     let may_be_missing = front.ring.may_be_missing();
     let homes = front.ring.home_partitions();
     let mut known_floors: Vec<Option<Ballot>> = (0..nodes).map(|node| front.transport.status(node).0.floor).collect();
-    // Why those have failed that were asked.
+    // By node, why its request failed in an earlier round.
     let mut failed: Vec<Option<String>> = vec![None; nodes];
     for _ in 0..PAGE_ROUNDS_MAX {
-        // A suspected node would only be waited for, and one that does not vote says nothing that counts. They are asked when they are
-        // needed.
+        // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose answers do not count. Ask them anyway if too
+        // many nodes are away.
         let away: Vec<Option<&str>> = (0..nodes).map(|node| why_away(front, node)).collect();
         let skip = away.iter().flatten().count() <= may_be_missing;
         let leave_out: Vec<Option<String>> = failed
@@ -384,7 +384,7 @@ async fn page(
     };
     let limit = u32::try_from(limit).unwrap_or(u32::MAX);
     let page = front.transport.scan(node, range, limit).await.map_err(|e| e.reason)?;
-    // What a node holds that does not vote is no evidence of anything.
+    // The records of a node that does not vote prove nothing.
     why_not_voting(page.head.standing).map_or(Ok(page), |why| Err(why.to_owned()))
 }
 
@@ -438,7 +438,7 @@ mod tests {
         BallotBytes::new(&BYTES[n]).unwrap()
     }
 
-    /// A copy whose node tells it.
+    /// A copy that comes with its value.
     fn told(n: usize, value: Option<&str>, expires_at_ms: Option<u64>) -> ScanRecord<'_> {
         ScanRecord {
             key: "dk",
@@ -451,7 +451,7 @@ mod tests {
         }
     }
 
-    /// A copy whose node only compares it.
+    /// A copy that comes with its digest only.
     fn compared(n: usize, value: &str) -> ScanRecord<'_> {
         ScanRecord {
             told: None,

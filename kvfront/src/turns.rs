@@ -43,15 +43,15 @@ impl Refusals {
     }
 }
 
-/// The right to change a key. Dropped, it passes to the next.
+/// The right to change a key. Dropping it passes the turn to the next change.
 #[derive(Debug)]
 pub(crate) struct Turn {
     turns: Arc<Turns>,
     key: Key,
     began: Began,
-    /// It is given back, and passed on if that is to be done.
+    /// The turn has been given back and, if necessary, passed on.
     passed: bool,
-    /// It is given back.
+    /// The turn has been given back.
     left: bool,
 }
 
@@ -103,14 +103,14 @@ impl Turns {
                 return;
             };
             if let Err(WaitResult::Turn(mut unwanted)) = next.send(WaitResult::Turn(self.turn(key, began))) {
-                // This one has given up waiting. If no other change has a turn now, the next round finds another.
+                // This change has stopped waiting. If no other change has a turn now, the next iteration picks another.
                 unwanted.passed = true;
                 let _ = self.lock().leave(key);
             }
         }
     }
 
-    /// Ends a hold when its time is over; at once where nothing can wait for that.
+    /// Releases a hold after [`HOLD`], or at once if there is no runtime to wait on.
     fn release_soon(self: &Arc<Self>, key: &Key, hold: Hold) {
         let (turns, key) = (Arc::clone(self), key.clone());
         let Ok(runtime) = Handle::try_current() else {
@@ -131,7 +131,7 @@ impl Turns {
     }
 
     fn lock(&self) -> MutexGuard<'_, turns::Turns<oneshot::Sender<WaitResult>>> {
-        // A queue is whole after every statement.
+        // The queues are consistent after every statement.
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -163,7 +163,7 @@ impl Turn {
                 None => self.turns.call_next(&self.key, Some(operation)),
             }
         }
-        // Last: until then a panic passes it on as well.
+        // Set last, so that `drop` still passes the turn on after a panic above.
         self.passed = true;
         refusals
     }

@@ -100,7 +100,7 @@ impl NodeClock {
     }
 
     fn lock(&self) -> MutexGuard<'_, Clock> {
-        // A clock is a few integers; it is whole at every point.
+        // The clock is a few integers, and is valid at every point.
         self.clock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

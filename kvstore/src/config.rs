@@ -87,7 +87,8 @@ impl Program for Config {
         Some(self.listen)
     }
 
-    /// The writer's thread has the other half: requests come in few large messages.
+    /// Uses half of the processors and leaves the rest to the writer's thread. That is enough, because requests come in a few large
+    /// messages.
     fn worker_threads(processors: usize) -> usize {
         processors.div_ceil(2)
     }

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use allocator as _;
 
 fn main() -> ExitCode {
-    // One live record keeps a whole huge page resident, so memory would stay at its peak after many deletes. A refusal costs only memory.
+    // Disable transparent huge pages. One live record keeps a whole huge page resident, so memory would stay at its peak after many
+    // deletes. If the call fails, the only cost is memory.
     #[cfg(target_os = "linux")]
     let _ = nix::sys::prctl::set_thp_disable(true);
     service::program::serve(kvstore::run)

@@ -27,7 +27,7 @@ struct NodeReport {
     state: &'static str,
     /// `voting`, `filling` (its disk was lost), `blank` or `returned` (not admitted yet).
     standing: Option<&'static str>,
-    /// How often it began anew; 1 at first, one more for each lost disk.
+    /// Starts at 1 and grows by one with each lost disk.
     generation: Option<u64>,
     /// How far this kvfront has come with filling it.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -28,7 +28,7 @@ const NOT_RUN: u16 = 424;
 /// About how many bytes an answer without a value has.
 const RESULT_BYTES: usize = 128;
 
-/// An operation, and its change's name as far as there is one.
+/// An operation, and its attempt if the client gave it a request id.
 type Op = (BatchOp, Option<Attempt>);
 /// The answer to an operation; none when it was not run.
 type OpResult = Option<Result<OpAnswer, OpError>>;
@@ -66,7 +66,7 @@ pub(super) async fn batch(
     Ok(([(CONTENT_TYPE, "application/json")], answer).into_response())
 }
 
-/// A name that cannot be used refuses the whole batch, before anything of it was done.
+/// One invalid request id fails the whole batch, before any operation runs.
 fn named_ops(all: &Ops, headers: &RequestHeaders, ops: Vec<NamedOp>) -> Result<Vec<Op>, OpError> {
     ops.into_iter()
         .map(|NamedOp { op, request_id }| {
@@ -198,7 +198,7 @@ fn write_error(out: &mut Vec<u8>, error: OpError) {
     let error = ApiError::from(error);
     let mut body = error.body();
     body["status"] = Value::from(error.status.as_u16());
-    // Texts and numbers, which can be written, and so can memory.
+    // Serializing strings and numbers into memory cannot fail.
     let _ = serde_json::to_writer(out, &body);
 }
 

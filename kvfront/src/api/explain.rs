@@ -1,6 +1,6 @@
-//! `GET /explain/{key}`: the journey of a key. Where it lives, which version each of its nodes holds, and which hint waits where.
+//! `GET /explain/{key}`: where a key lives, which version each of its nodes holds, and where its hints wait.
 //!
-//! It is a look at what the nodes hold, not a read: a version that fewer than a quorum hold may still come to nothing.
+//! This inspects the nodes and is not a quorum read: a version that fewer than a quorum hold may never be chosen.
 
 use axum::extract::State;
 use futures_util::future::join_all;
@@ -135,7 +135,7 @@ async fn copy_of(front: &Front, key: &Key, node: usize, role: &'static str, with
             copy.error = Some(reason);
         }
     }
-    // After the question, which tells something of its health, too.
+    // Taken after the request, because its result updates the node's health.
     copy.state = state_of(&front.transport.status(node).0);
     copy
 }
@@ -155,7 +155,7 @@ async fn held(front: &Front, key: &Key, node: usize) -> Result<Option<PageRecord
 impl NodeCopy {
     fn take(&mut self, record: PageRecord, with_value: bool) {
         self.hint_for = record.hint_for.map(|home| home.to_string());
-        // Without a state there is a mere promise.
+        // A record without a state holds only a promise.
         let Some(state) = record.held.state else { return };
         self.ballot = Some(state.version);
         self.version = Some(state.version.into());

@@ -89,8 +89,8 @@ impl Api {
 
 /// All routes of a kvfront.
 ///
-/// A call that belongs to a recorded trace has one span here, whatever it asks of how many nodes: messages to a node are shared by many
-/// operations, so none of them is on behalf of one.
+/// A traced call has a single span here, however many nodes it asks. Messages to a node are shared by many operations, so they cannot be
+/// attributed to one.
 pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, access: &Access) -> ShortCuts {
     let body_limit = 2 * api.ops.max_value_bytes + BODY_MARGIN_BYTES;
     // The same handlers as below.
@@ -99,7 +99,7 @@ pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, a
         ShortCut::to(&api, body_limit, (Method::PUT, "/kv/", KEY_ROUTE), kv::put_key),
         ShortCut::to_whole(&api, body_limit, (Method::POST, "/kv/cas"), kv::cas),
     ];
-    // Keys named like a call are keys all the same, for the other methods.
+    // A key may be named `cas` or `batch`. Only POST on those paths goes to the call.
     let key_routes = |path| {
         Routes::new()
             .get(path, Right::Kv, kv::get_key)

@@ -1,7 +1,7 @@
-//! Refusing a batch before it is taken apart.
+//! Refuses a batch under overload before it is parsed.
 //!
-//! To read the JSON of a large batch costs more than to refuse it. Clients that do not wait before they try again would otherwise keep
-//! kvfront so busy with what it refuses that it does nothing else.
+//! Parsing a large batch costs more than refusing it. Clients that retry without a pause would otherwise keep kvfront busy with nothing but
+//! batches that it then refuses.
 
 use std::time::Duration;
 
@@ -17,19 +17,19 @@ use super::{Api, BATCH_BODY_MAX_BYTES, errors};
 /// How long the body of a refused batch is still taken in. After that its connection is closed, and the client may miss the refusal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Lets a batch through while there is room for the largest; how large it is shows only when it has been read.
+/// Lets a batch through only if there is room for the largest possible one, because its size is unknown until it is parsed.
 pub(super) async fn refuse_batch_when_busy(State(api): State<Api>, request: Request, next: Next) -> Response {
     match api.ops.engine.room_for(super::batch::BATCH_PARALLEL_KEYS) {
         Ok(()) => next.run(request).await,
         Err(reason) => {
-            // An answer in the middle of a request ends the connection, and with it the answer may be lost.
+            // Answering before the request is fully read closes the connection, and the client may then miss the answer.
             let _ = timeout(DRAIN_TIMEOUT, drain(request.into_body())).await;
             errors::not_started(&reason).into_response()
         }
     }
 }
 
-/// Takes in what a batch may have at most, and keeps none of it.
+/// Reads and discards the body, up to the size limit of a batch.
 async fn drain(mut body: Body) {
     let mut bytes = 0;
     while let Some(Ok(frame)) = body.frame().await {

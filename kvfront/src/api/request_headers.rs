@@ -1,4 +1,4 @@
-//! Changes that their clients have named, so that sending them again does not make them again.
+//! The request id headers. A client names a change with them, so that a retry does not apply it twice.
 
 use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
@@ -13,7 +13,7 @@ use crate::ops::{Attempt, Ops};
 #[derive(Debug)]
 pub(super) struct RequestHeaders {
     id: Option<String>,
-    /// True for attempt 1, false for others, and when nothing is said.
+    /// True for attempt 1. False for later attempts, and if the header is missing.
     is_first: bool,
 }
 
@@ -37,7 +37,7 @@ impl<S: Sync> FromRequestParts<S> for RequestHeaders {
     }
 }
 
-/// A header as text; what is no text is sure not to be understood.
+/// A header as text. Invalid UTF-8 becomes replacement characters, which the later parsing rejects.
 fn text(headers: &HeaderMap, name: &str) -> Option<String> {
     let value = headers.get(name)?;
     Some(String::from_utf8_lossy(value.as_bytes()).into_owned())

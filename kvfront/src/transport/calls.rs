@@ -20,7 +20,7 @@ use super::health::SelfReport;
 use super::node::{Node, SUSPECT_AFTER, Timeouts, encode, unreadable};
 use super::queue::lock;
 
-/// A list for which the node may have to look at all its records is not answered by then: it counts as lost.
+/// The timeout for lists for which the node may have to visit all its records.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Times a page is asked again for an eighth of the records, because it was too large to be read.
 const SMALLER_PAGES_MAX: usize = 3;
@@ -95,10 +95,10 @@ impl Answer for ScanPage {
 }
 
 impl ScanPage {
-    /// Its records, where they lie.
+    /// Decodes the records without copying them.
     ///
     /// # Errors
-    /// They cannot be read, are others than were announced, or do not stand in the order of the scan.
+    /// The records cannot be decoded, their number differs from the announced one, or they are out of scan order.
     pub(crate) fn records(&self, reverse: bool) -> Result<Vec<ScanRecord<'_>>, String> {
         let count = self.head.records as usize;
         let room = count.min(self.records.len() / SCAN_RECORD_MIN_BYTES);
@@ -155,7 +155,7 @@ impl Transport {
         let (places, timeouts) = match &list {
             List::Keys { .. } => (&place.calls, Timeouts::SHORT),
             List::Hints { .. } => (&place.upkeep_calls, Timeouts::SHORT),
-            // Looked for among all records.
+            // The node may have to visit all its records for these.
             List::Ended { .. } | List::Leaves { .. } => (&place.long_calls, Timeouts::long(LONG_CALL_TIMEOUT)),
         };
         let mut smaller = 0;
@@ -200,7 +200,7 @@ impl Transport {
         let place = &self.nodes[node];
         let page = place.call::<_, ScanPage>(&place.calls, "scan", "/internal/scan", &request, Timeouts::SHORT);
         match page.await {
-            // As of other pages.
+            // An empty page before the end would stall the scan.
             Ok(page) if page.head.records == 0 && !page.head.end => Err(CallError {
                 node,
                 reason: "the node sent an empty page".to_owned(),
@@ -266,8 +266,8 @@ impl Transport {
 }
 
 impl Node {
-    /// One call, as soon as there is a place for it. The time limit covers both waits. When no place was free in time, that says nothing
-    /// about the node, which was not asked.
+    /// Makes one call as soon as a permit is free. The timeout covers the wait for the permit and for the answer. A timeout on the permit
+    /// does not count against the node, which was never asked.
     async fn call<Q: Serialize, R: Answer>(
         &self,
         places: &Semaphore,

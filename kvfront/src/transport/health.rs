@@ -116,7 +116,7 @@ impl Health {
         }
     }
 
-    /// A good answer to another question: says nothing about how envelopes fare.
+    /// Records a good answer to a call other than an envelope. It does not clear a suspicion, because envelopes may still fail.
     pub(super) fn reported(&self, report: SelfReport, now_unix_ms: u64) -> News {
         let mut state = lock(&self.state);
         self.skewed.store(false, Ordering::Relaxed);
@@ -126,7 +126,7 @@ impl Health {
         }
     }
 
-    /// Clocks too far apart; how far the node's is ahead, when that is known.
+    /// Records a refusal for clock skew, and how far the node's clock is ahead, if known.
     pub(super) fn skewed(&self, ahead_ms: Option<i64>) {
         let mut state = lock(&self.state);
         state.clock_refusals += 1;

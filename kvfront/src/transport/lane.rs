@@ -42,7 +42,7 @@ impl Node {
         }
     }
 
-    /// One envelope of about so many bytes there, one reply back, checked; the node's health is noted either way.
+    /// Sends one envelope of about the given size and checks the reply. Updates the node's health on success and on failure.
     async fn ask(
         &self,
         slot: &mut Option<Connection>,
@@ -102,7 +102,7 @@ impl Node {
     fn grow_batches(&self) {
         let now = self.batch_max.load(Ordering::Relaxed);
         if now < ENVELOPE_MAX_REQUESTS {
-            // Two lanes may overwrite each other's step; the limit only steers.
+            // Two lanes may overwrite each other's update. That is harmless, because the limit is only a heuristic.
             self.batch_max
                 .store((now + now / 8 + 1).min(ENVELOPE_MAX_REQUESTS), Ordering::Relaxed);
         }

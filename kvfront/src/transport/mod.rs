@@ -9,7 +9,7 @@
 //! is answered: blind writes of one key that overtook each other would cost more than a second envelope gains.
 //!
 //! - `node`: what waits for a node and how it is posted; `lane`: envelopes; `calls`: everything else but `changes`, a node's feed.
-//! - `queue`, `connection`, `health`: what their names say.
+//! - `queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
 
 mod calls;
 pub(crate) mod changes;

@@ -26,13 +26,13 @@ pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(250);
 pub(super) const CALLS_PER_NODE: usize = 4;
 /// Other short calls, all of them upkeep's: they do not wait behind the scans of clients.
 const UPKEEP_CALLS_PER_NODE: usize = 4;
-/// Long ones.
+/// Long calls under way to one node at a time.
 const LONG_CALLS_PER_NODE: usize = 2;
 
 /// How long a node may take to answer.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timeouts {
-    /// Then it is suspected; never, when this is as long as `lost_after`.
+    /// The node is suspected after this long, unless this is as long as `lost_after`.
     suspect_after: Duration,
     /// Then the answer counts as lost.
     pub(super) lost_after: Duration,
@@ -45,7 +45,7 @@ impl Timeouts {
         lost_after: REQUEST_TIMEOUT,
     };
 
-    /// For what the node may take its time with: silence is no sign of anything.
+    /// For calls that may take long. Silence does not make the node suspected.
     pub(super) const fn long(lost_after: Duration) -> Self {
         Self {
             suspect_after: lost_after,
@@ -68,7 +68,7 @@ pub(super) enum MessageKind {
 }
 
 impl MessageKind {
-    /// Each at the place of its number.
+    /// All kinds, indexed by their discriminant.
     pub(super) const ALL: [Self; 2] = [Self::Read, Self::Change];
 
     /// The lanes that carry it to a node.
@@ -198,14 +198,14 @@ impl Node {
             })
     }
 
-    /// What the node said was wrong, for any status but 200.
+    /// Turns any status but 200 into an error with the node's explanation.
     pub(super) fn check_status(&self, status: StatusCode, body: &[u8]) -> Result<(), PostError> {
         if status == StatusCode::OK {
             return Ok(());
         }
         let Refusal { detail, refused } = serde_json::from_slice(body).unwrap_or_default();
         Err(match status {
-            // Refused as a whole, before any request in it was looked at: as if never sent. It is our clock or our ring.
+            // The node refused the whole message because of our clock or our ring, before it handled any request. It counts as never sent.
             StatusCode::CONFLICT => {
                 if refused.as_deref() == Some(REFUSED_CLOCK) {
                     self.clock_refused(clock_refusal_ms(&detail).map(|ours_ahead_ms| -ours_ahead_ms));
@@ -218,7 +218,7 @@ impl Node {
             | StatusCode::PAYLOAD_TOO_LARGE
             | StatusCode::NOT_FOUND
             | StatusCode::METHOD_NOT_ALLOWED => PostError::refused(format!("the node refused with {status}: {detail}")),
-            // Refused as a whole too, but by a node that is about to go.
+            // A node that is stopping also refuses the whole message.
             StatusCode::SERVICE_UNAVAILABLE if refused.is_some() => {
                 PostError::unsent(format!("the node answered {status}: {detail}"))
             }
@@ -248,7 +248,7 @@ impl Node {
         self.publish(news);
     }
 
-    /// What a node said about itself, which does not clear it of a suspicion that its envelopes have raised.
+    /// Records the node's report about itself. It does not clear a suspicion caused by failed envelopes.
     pub(super) fn reported(&self, report: SelfReport) {
         let news = self.health.reported(report, self.clocks.now_unix_ms());
         self.publish(news);

@@ -19,7 +19,7 @@ pub(super) const QUEUE_MAX_BYTES: usize = 64 << 20;
 pub(super) const EXTRA_LANE_REQUESTS: usize = 64;
 /// Requests in one envelope: what a kvstore accepts.
 pub(super) const ENVELOPE_MAX_REQUESTS: usize = 4_096;
-/// Bytes of one envelope, by [`cost_of`]: half of what a kvstore accepts, because the estimate is one.
+/// Bytes of one envelope, by [`cost_of`]. This is half of what a kvstore accepts, because the cost is only an estimate.
 pub(super) const ENVELOPE_MAX_BYTES: usize = 8 << 20;
 
 /// Where the events of one operation, or of several that one task drives, wait until the task takes them. Holds at most one event per
@@ -302,7 +302,7 @@ impl Queue {
     }
 }
 
-/// Lets the other tasks of this thread run first. Where none is ready nothing is lost: the thread comes back at once.
+/// Lets the other tasks of this thread run first. If none is ready, it returns at once.
 async fn yield_to_ready_tasks() {
     // Once is not enough for a task that has to wake another one before anything is sent.
     for _ in 0..4 {
@@ -310,7 +310,7 @@ async fn yield_to_ready_tasks() {
     }
 }
 
-/// The data behind these mutexes is whole after every statement, so a panic elsewhere does not spoil it.
+/// Ignores poisoning: the data behind these mutexes is consistent after every statement.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! What becomes of a message: answered once, sent at most once, and an honest word about whether it can have arrived.
+//! Each message is answered once and sent at most once, and a failure says correctly whether it can have arrived.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -345,7 +345,7 @@ async fn calls_that_wait_for_each_other_are_no_sign_against_their_node() {
     let in_time = CALLS_PER_NODE * usize::try_from(REQUEST_TIMEOUT.as_millis() / page_after.as_millis()).unwrap();
     let pages = join_all((0..2 * in_time).map(|_| transport.page(0, list.clone(), 1)));
     let question = async {
-        // Behind all the pages, if there were one line for all.
+        // With a single queue for all calls, this one would wait behind all the pages.
         tokio::task::yield_now().await;
         transport.ask_node(0, NodeRequest::Status).await
     };

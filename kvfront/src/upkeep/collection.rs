@@ -37,7 +37,7 @@ const PAGES_PER_PASS: usize = 64;
 /// What became of one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Visit {
-    /// The value was past its end: there is a tombstone now.
+    /// The value had expired and is now a tombstone.
     Expired,
     /// The tombstone has left all nodes.
     Tombstone,

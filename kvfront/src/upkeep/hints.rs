@@ -101,7 +101,7 @@ impl HintFlush {
                 failed.push(error);
             }
         }
-        // A node that is away has no hints to give; the others' went through.
+        // The pass counts as healthy as long as no more nodes failed than may be missing.
         if failed.len() <= self.front.ring.may_be_missing() {
             self.beat.ok();
         } else {
@@ -125,7 +125,7 @@ impl HintFlush {
                 .await
                 .map_err(|e| format!("{backend}: {}", e.reason))?;
             if let Some(why) = why_not_voting(page.standing) {
-                // What such a node holds may be of a disk that went back in time.
+                // A node that does not vote may be running on an old copy of its disk.
                 return Err(format!("{backend}: {why}"));
             }
             let last = page.records.iter().map(|record| record.commit).max();
@@ -136,7 +136,7 @@ impl HintFlush {
                 .await;
             let left = cursor.left_before + handed_over.iter().filter(|done| !**done).count();
             let end = page.end || last.is_none();
-            // Before the end of the list, what is behind this page is not known: show at least what is.
+            // The hints after this page are not counted yet, so until the end of the list this is a lower bound.
             self.waiting.update(|waiting| waiting[node] = Some(left));
             front.metrics.hints_waiting(&backend.name, left);
             *cursor = match last {
@@ -171,7 +171,7 @@ async fn hand_over(front: &Arc<Front>, beat: &Heartbeat, node: usize, record: Pa
     }
     let work = hand_over_record(front, &key, &preference, rank, held.accepted, state);
     let done = tokio::time::timeout(HAND_OVER_TIMEOUT, work).await.unwrap_or(false);
-    // A pass over many hints may take minutes, and is no standstill. Hints that wait for their home do not count: nothing was done.
+    // A pass over many hints may take minutes, so report progress. Hints that still wait for their home are not progress.
     beat.ok();
     done
 }

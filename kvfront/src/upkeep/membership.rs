@@ -24,7 +24,7 @@ use crate::transport::why_not_voting;
 
 /// How often every node is asked for its status, when no news calls for it sooner.
 const MEMBERSHIP_EVERY: Duration = Duration::from_secs(1);
-/// How often a node is told at most that another one has merely committed more: each time is a durable write there.
+/// The shortest interval between two reports to a node that another node has only committed more. Each report is a durable write.
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 /// Most plans in one round; a cluster's first start needs three.
 const PLANS_MAX: usize = 16;
@@ -84,7 +84,7 @@ impl Membership {
             }
             let admitted: Vec<_> = planned.iter().filter_map(admission).collect();
             if admitted.iter().any(|(node, shown)| compared.get(node) != Some(shown)) {
-                // What the others remembered when they were asked may be older than the end of the node's last run: ask once more.
+                // The other nodes' answers may predate the end of this node's last run, so ask them once more.
                 compared.extend(admitted);
                 seen = ask_all(&front).await;
                 continue;
@@ -110,7 +110,8 @@ impl Membership {
         self.report(&seen);
     }
 
-    /// Reports what the nodes said. After each step of a round: while nodes come back, one with silent nodes may take many seconds.
+    /// Publishes the nodes' statuses. It runs after each step, because a round with silent nodes may take many seconds while others come
+    /// back.
     fn report(&self, seen: &[Seen]) {
         let statuses: Vec<_> = seen.iter().map(|seen| seen.status.clone()).collect();
         let missing = missing_votes(&self.front, &statuses);
@@ -122,7 +123,7 @@ impl Membership {
     }
 }
 
-/// Above any ballot that can have been drawn by now, by whatever clock.
+/// A ballot above every ballot that any clock can have drawn so far.
 fn above_all(front: &Front) -> Ballot {
     // Another kvfront's clock may be ahead of a node's by the allowed skew, and the node's ahead of ours by as much. The hybrid clock
     // counts, as the wall clock may have been set back since the nodes were asked.
@@ -191,8 +192,8 @@ async fn send_in_order(front: &Front, node: usize, requests: Vec<NodeRequest>) -
             }
             Err(error) => {
                 tracing::debug!(node = %backend, %error, ?request, "not said");
-                // Nothing after a failed one: a node that voted before it remembers the others would leave one that is away now waiting
-                // when that comes back.
+                // Stop at the first failure. If this node voted before it remembers the others, a node that is away now would be left
+                // waiting when it comes back.
                 break;
             }
         }
@@ -236,8 +237,8 @@ fn refill_old_copies(
     }
 }
 
-/// Where every key is on one node only, a disk that went back in time cannot be filled from anywhere: at the end of the filling, what it
-/// still holds would be dropped. Such a node counts as it is; what was lost is lost.
+/// With only one copy of each key, an old copy of a disk cannot be refilled from anywhere, and a refill would end by dropping what it still
+/// holds. So such a node is admitted as it is, and its missing changes stay lost.
 fn admit_only_copies(planned: &mut Vec<(usize, NodeRequest)>, seen: &[Seen]) {
     planned.retain_mut(|(node, request)| {
         let (NodeRequest::Refill { incarnation, .. }, Some(status)) = (&*request, &seen[*node].status) else {
@@ -253,7 +254,7 @@ fn admit_only_copies(planned: &mut Vec<(usize, NodeRequest)>, seen: &[Seen]) {
                 true
             }
             Standing::Voting => false,
-            // Nothing that anybody has counted on.
+            // No quorum has relied on the data of such a node, so the refill goes ahead.
             Standing::Blank | Standing::Filling { .. } => true,
         }
     });

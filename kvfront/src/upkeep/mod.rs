@@ -65,7 +65,7 @@ pub(crate) struct Upkeep {
 }
 
 impl Upkeep {
-    /// With nothing known yet of so many nodes.
+    /// Empty reports for this many nodes.
     pub(crate) fn new(nodes: usize) -> Self {
         Self {
             members: Report::new(vec![None; nodes]),

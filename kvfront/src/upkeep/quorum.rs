@@ -1,4 +1,4 @@
-//! Whether enough nodes are there: keeps `/ready` and the gauges up to date, and tells a wrong clock of our own from sick nodes.
+//! Checks whether a quorum of nodes is available. It updates `/ready` and the gauges, and tells a wrong local clock from failing nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::clocks::set_back_error;
 use crate::front::Front;
 use crate::transport::NodeStatus;
 
-/// How often it is looked whether a quorum of nodes is there.
+/// The interval between two quorum checks.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// `/ready` turns to 503 when no quorum was there for this long, and the log says so.
 pub(super) const MAX_SILENCE: Duration = Duration::from_secs(2);

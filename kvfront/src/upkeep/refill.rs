@@ -31,7 +31,7 @@ use super::worker::{Worker, WorkerState, pause_or_news};
 use crate::front::Front;
 use crate::transport::why_not_voting;
 
-/// How often it is looked for a node to fill, when nothing calls for it sooner.
+/// The interval between two checks for a node to fill, unless news triggers one sooner.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Pause after a pass that failed.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
@@ -90,7 +90,7 @@ impl Worker for Refilling {
     async fn work(&mut self) -> WorkerState {
         self.news.mark_unchanged();
         let failed = self.fill_all().await;
-        // A node that cannot be filled yet is no failure of this kvfront; the line says what it waits for all the same.
+        // A node that cannot be filled yet is not a failure of this kvfront. The health line still says what the refill waits for.
         self.beat.ok();
         WorkerState::Idle(match failed {
             Some(failed) => {
@@ -107,7 +107,7 @@ impl Worker for Refilling {
 }
 
 impl Refilling {
-    /// One pass for each node that is to be filled; what went wrong with the last one that was not.
+    /// Runs one pass for each node that needs filling. Returns the last error, if any.
     async fn fill_all(&self) -> Option<String> {
         let mut failed = None;
         for node in 0..self.front.transport.len() {
@@ -173,7 +173,7 @@ impl Refilling {
                 }
             }
         }
-        // (With one copy of each key they have nothing in common.)
+        // With one copy of each key, the nodes share no keys, so any number of them may be filled at once.
         if front.ring.list_len() > 1 && lost.len() > front.ring.may_be_missing().max(1) {
             return Err(format!("too many have lost their disks: {}", lost.join(", ")));
         }
@@ -183,7 +183,7 @@ impl Refilling {
     }
 }
 
-/// Remembered first, so that the others know which incarnation votes before it does.
+/// Lets the node vote. The others remember it first, so that they know its incarnation before it votes.
 async fn vote(front: &Front, node: usize, status: &NodeStatus, above: Ballot, others: &[usize]) -> Result<(), String> {
     let peer = Peer {
         name: Arc::clone(&front.ring.backends()[node].name),
@@ -216,7 +216,7 @@ async fn tell_all(front: &Front, nodes: &[usize], request: &NodeRequest) -> Resu
     join_all(told).await.into_iter().collect()
 }
 
-/// One way through all keys.
+/// One pass over all keys.
 struct Pass<'a> {
     worker: &'a Refilling,
     /// The node that is being filled.
@@ -226,9 +226,9 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    /// Visits every key of one namespace that `other` holds. Failed keys are added to `left_over`. False when `other` is being filled
-    /// itself: what it had is gone, and as long as no more nodes have lost their disks than may be missing, all that was chosen is on the
-    /// rest.
+    /// Visits every key of one namespace that `other` holds, and adds failed keys to `left_over`. Returns false if `other` is being filled
+    /// itself and so has lost its data. The remaining nodes hold everything that was chosen, as long as no more nodes have lost their disks
+    /// than may be missing.
     async fn walk(&self, other: usize, namespace: char, left_over: &mut Vec<Key>) -> Result<bool, String> {
         let front = &self.worker.front;
         let backend = &front.ring.backends()[other];

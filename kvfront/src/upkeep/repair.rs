@@ -37,7 +37,7 @@ use super::worker::{Worker, WorkerState, jittered};
 use crate::front::{Front, KeyCommand};
 use crate::ring::Preference;
 
-/// Between the two looks: far longer than a change is under way.
+/// The pause before differing partitions are compared again: far longer than a change takes.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A node that has just come back is given hints first.
 const HINTS_FIRST: Duration = Duration::from_secs(1);
@@ -269,7 +269,7 @@ impl Repair {
             return None;
         }
         self.pace.turn(&self.beat).await;
-        // The pages are not of one moment. A key that has changed since is being written, and needs no repair.
+        // The pages were read at different times. A key that has changed since is being written, and needs no repair.
         let held = self.read(&key, &preference).await?;
         let moved = |(node, held): (&usize, &Held)| held.accepted != listed[*node];
         if preference.nodes.iter().zip(&held).any(moved) {

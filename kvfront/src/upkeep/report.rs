@@ -21,7 +21,7 @@ impl<T: Clone> Report<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, T> {
-        // Counts for people: after a panic the worst is a number that is a little off.
+        // These counts are only displayed. After a panic, a number is slightly off at worst.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

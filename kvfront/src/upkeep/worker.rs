@@ -9,7 +9,7 @@ use service::{Heartbeat, Shutdown, Tasks};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// How a worker goes on.
+/// What a worker does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WorkerState {
     /// It works again at once.
@@ -20,7 +20,7 @@ pub(super) enum WorkerState {
     Done,
 }
 
-/// A background loop, apart from the looping.
+/// The body of a background loop. [`start`] runs the loop.
 pub(super) trait Worker: Send + 'static {
     /// What `/ready` calls it.
     const NAME: &'static str;

@@ -1,4 +1,4 @@
-//! What a watcher has delivered last of each key, as far as it remembers.
+//! The last delivery of each key, for a bounded number of keys.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,7 @@ const MAX_KEYS: usize = 8_192;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct LastDelivery {
     pub(super) version: Ballot,
-    /// The key was gone with it.
+    /// The delivery was a deletion.
     pub(super) deleted: bool,
 }
 
@@ -25,7 +25,7 @@ pub(super) struct Delivered {
 }
 
 impl Delivered {
-    /// Of a watcher before which nothing newer than this was delivered.
+    /// The state of a new watcher. Nothing newer than `forgotten_up_to` was delivered before it began.
     pub(super) fn since(forgotten_up_to: HlcTime) -> Self {
         Self {
             forgotten_up_to,

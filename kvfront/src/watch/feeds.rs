@@ -57,7 +57,7 @@ impl Feeds {
                 }
             }
         };
-        // A node that is away is taken up where it was last heard of.
+        // For a node that is away, start at its last known position.
         let _ = timeout(FIRST_WORD_TIMEOUT, all_known).await;
         let cursors = (0..self.tails.len()).filter_map(|node| self.end(node).map(|end| (self.name_hash(node), end)));
         Position {

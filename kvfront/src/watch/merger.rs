@@ -1,19 +1,19 @@
-//! From what single nodes accepted to what a quorum chose: per key in order, nothing missed. Plain state, without sockets and clocks.
+//! Derives what a quorum chose from what single nodes accepted, in order per key and with nothing missed. It uses no sockets or clocks.
 //!
 //! Nodes *show* which states they accepted: in their feeds, or when they are asked.
 //!
 //! - A version is *proven* when a quorum of its key's list has shown it at one ballot.
-//! - A version that is not proven itself has taken effect when a proven one is made of it ([`Lineage`](register::Lineage)). It is dead when
-//!   a later proven one certainly is not made of it, or when too few nodes can have accepted it in time.
+//! - An unproven version has taken effect if a proven one descends from it ([`Lineage`](register::Lineage)). It is dead if a later proven
+//!   one certainly does not descend from it, or if too few nodes can have accepted it in time.
 //! - So a proven version is delivered once all older ones that were shown are judged. One that cannot be judged is waited for a moment
 //!   ([`HOLD_MS`]), then left out; the next delivery says so (`conflated`).
 //! - A key with a version that stays neither proven nor judged for a while is *settled*: it is read, which brings the newest version to a
 //!   quorum, and the nodes are asked what they hold. That judges all older versions that were shown before; newer ones were not chosen.
 //! - As long as the feeds of fewer nodes than a quorum are lost, nothing is missed: what was chosen was shown by another node, and is
 //!   settled.
-//! - A position points to before the oldest acceptance that is still needed. It names the newest deliveries from beyond that point, a few
-//!   at least; others may be delivered again after a resume. A version older than one delivered before never is: of the versions from
-//!   before the resume only the newest is delivered, and only after settling.
+//! - A position points to just before the oldest acceptance that is still needed. It lists at least a few of the newest deliveries beyond
+//!   that point; the others may be delivered again after a resume. A version older than an earlier delivery is never delivered: among the
+//!   versions from before the resume, only the newest is delivered, and only after settling.
 
 mod choosing;
 mod feed;
@@ -37,7 +37,7 @@ pub(super) const HOLD_MS: u64 = 1_000;
 pub(super) const SETTLE_AFTER_MS: u64 = 250;
 /// Pause before a key is settled again that could not be, in milliseconds.
 pub(super) const SETTLE_AGAIN_MS: u64 = 500;
-/// How long a hole in a node's feed lasts at least after it was filled by listing what the node holds, in milliseconds.
+/// How long a hole in a node's feed still counts after it was filled by listing the node's records, in milliseconds. This is a minimum.
 pub(super) const HOLE_REST_MS: u64 = 5_000;
 /// Most versions not delivered yet.
 const MAX_OPEN: usize = 32_768;
@@ -57,7 +57,7 @@ pub(super) struct Delivery {
     pub(super) conflated: bool,
 }
 
-/// What a position may have to name.
+/// A recent delivery that a position may have to list.
 #[derive(Debug)]
 struct RecentDelivery {
     /// Hash of the key.
@@ -68,7 +68,7 @@ struct RecentDelivery {
 }
 
 impl RecentDelivery {
-    /// One that the position resumed at has named.
+    /// A delivery listed in the position that this watcher resumed at.
     fn before((key, version): &(u64, Ballot)) -> Self {
         Self {
             key: *key,
@@ -86,16 +86,16 @@ pub(super) struct Merger {
     open_versions: usize,
     open_bytes: usize,
     delivered: Delivered,
-    /// From the position resumed at.
+    /// The deliveries listed in the position that this watcher resumed at.
     delivered_before: HashMap<u64, Ballot>,
     newest: HlcTime,
     /// Versions that are idle, oldest first. Some of them may have been dropped since.
     idle: VecDeque<(Key, Ballot)>,
-    /// Of each key that has or had idle versions since its last delivery, by its hash: when the newest was made.
+    /// By key hash: the time of the newest version that was idle since the key's last delivery.
     idle_of: HashMap<u64, HlcTime>,
-    /// The same, of versions that are forgotten: here, or before the resume.
+    /// Like `idle_of`, for idle versions that were forgotten, by this merger or before the resume.
     unsure: HashMap<u64, HlcTime>,
-    /// The same, of keys that are not named.
+    /// Like `unsure`, but one bound for all keys. It replaces the entries when there are too many.
     unsure_all: HlcTime,
     /// The last deliveries.
     recent: VecDeque<RecentDelivery>,
@@ -167,7 +167,7 @@ impl Merger {
         self.take(now_ms, acceptance, change, preference);
     }
 
-    /// A node that was asked holds a state. That says nothing of what it held before.
+    /// Records the state that a node returned when asked. Unlike its feed, this says nothing about the node's earlier states.
     pub(super) fn holds(
         &mut self,
         now_ms: u64,
@@ -281,7 +281,7 @@ impl Merger {
         self.wakes.clear();
     }
 
-    /// More is open than may be kept.
+    /// Whether the undelivered versions exceed the limits in number or bytes.
     pub(super) fn is_overfull(&self) -> bool {
         self.open_versions > MAX_OPEN || self.open_bytes > MAX_OPEN_BYTES
     }
@@ -291,7 +291,7 @@ impl Merger {
         self.wakes.first().map(|(at_ms, _)| *at_ms)
     }
 
-    /// Keys that are to be settled now, `max` at most: read, and then the nodes asked what they hold.
+    /// At most `max` keys to settle now. The caller reads each key, then asks the nodes what they hold.
     pub(super) fn due(&mut self, now_ms: u64, max: usize) -> Vec<(Key, Arc<Preference>)> {
         let mut keys = Vec::new();
         while keys.len() < max
@@ -311,7 +311,7 @@ impl Merger {
         keys
     }
 
-    /// A key was settled, beginning at `begun_ms`: a read was answered (else `answers` is none), and these nodes said what they hold.
+    /// Records the result of a settle that began at `begun_ms`. `answers` is what the nodes hold, or `None` if the read failed.
     pub(super) fn settled(&mut self, now_ms: u64, begun_ms: u64, key: &Key, answers: Option<&[(usize, Held)]>) {
         let Some(open_key) = self.open.get(key) else { return };
         let preference = Arc::clone(&open_key.preference);
@@ -331,7 +331,8 @@ impl Merger {
         let Some(open_key) = self.open.get_mut(key) else { return };
         if let Some(agreed) = agreed {
             open_key.agreed = open_key.agreed.max(Some(agreed));
-            // Shown before the read began and newer than what it found: not chosen so far. Should that change, a node will show it.
+            // A version shown before the read began, and newer than the read's result, is not chosen so far. If it is chosen later, a node
+            // will show it.
             let is_idle = |(version, seen): (&Ballot, &SeenVersion)| {
                 let waits = seen.proven.is_none() && !seen.idle;
                 (waits && *version > agreed && seen.last_ms < begun_ms).then_some(*version)
@@ -343,7 +344,7 @@ impl Merger {
         }
         let Some(open_key) = self.open.get_mut(key) else { return };
         if open_key.versions.values().all(|seen| seen.idle) {
-            // Begun again by the next show.
+            // The next acceptance that a node shows schedules another settle.
             open_key.settle = Settle::Idle;
             return;
         }
@@ -358,13 +359,13 @@ impl Merger {
         self.ready.push_back(key.clone());
     }
 
-    /// Where a watcher stands that has got everything given out so far.
+    /// The position of a watcher that has received every delivery so far.
     pub(super) fn position(&self) -> Position {
         let cursors: Vec<Option<Cursor>> = self.feeds.iter().map(FeedProgress::resume_at).collect();
         let is_beyond = |(node, commit): &(usize, u64)| cursors[*node].is_none_or(|cursor| *commit > cursor.commit);
         let may_come_again = |acceptances: &[(usize, u64)]| acceptances.is_empty() || acceptances.iter().any(is_beyond);
         let named = self.recent.iter().filter(|recent| may_come_again(&recent.acceptances));
-        // Only the newest of a key says what must not come again.
+        // List each key's newest delivery, because it also rules out the older ones.
         let newest_of = |recent: &RecentDelivery| {
             let mut newest_first = self.recent.iter().rev();
             let newest = newest_first.find(|newer| newer.key == recent.key)?;
@@ -386,7 +387,7 @@ impl Merger {
         }
     }
 
-    /// What to say of undecided versions: by key, and of all keys.
+    /// The position's bounds on undecided versions: one per key, and one for all keys.
     fn unsure_now(&self) -> (Vec<(u64, HlcTime)>, HlcTime) {
         let mut by_key: BTreeMap<u64, HlcTime> = BTreeMap::new();
         for (key, time) in self.idle_of.iter().chain(&self.unsure) {

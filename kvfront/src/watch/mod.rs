@@ -41,7 +41,7 @@ pub(crate) const MAX_WATCHERS: usize = 64;
 const PIECES: usize = 2;
 /// How long the tails are kept after the last watcher has gone.
 const LINGER: Duration = Duration::from_secs(30);
-/// How often it is looked whether anybody watches.
+/// The interval between two checks for watchers.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// `/ready` turns to 503 when the loop has not looked for this long.
 const MAX_SILENCE: Duration = Duration::from_secs(10);

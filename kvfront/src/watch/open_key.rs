@@ -18,7 +18,7 @@ pub(super) struct Acceptance {
     pub(super) node: usize,
     /// Its commit in the node's feed; none when the node was asked.
     pub(super) commit: Option<u64>,
-    /// Shown by the node's feed: then all that the node accepted of the key before was shown before, except in a hole.
+    /// The node's feed showed it. The feed has then also shown the node's earlier acceptances of the key, except those in a hole.
     pub(super) by_feed: bool,
 }
 
@@ -113,8 +113,8 @@ impl OpenKey {
         for (_, proven) in later.filter(|(_, seen)| seen.proven.is_some()) {
             match proven.change.state.lineage.descent(version) {
                 Descent::Part => return Fate::TookEffect,
-                // Had it been chosen, every later change made through a prepare would be made of it. (A blind write is made of nothing;
-                // there the lineage says that this is unknown.)
+                // If it had been chosen, every later change that ran a prepare would descend from it. (A blind write has no known ancestor,
+                // so its lineage answers `Unknown`.)
                 Descent::NotPart => return Fate::Dead,
                 Descent::Unknown => {}
             }
@@ -180,7 +180,7 @@ impl SeenVersion {
     pub(super) fn add(&mut self, acceptance: Acceptance, quorum: usize, now_ms: u64) -> bool {
         let same = |known: &&mut Acceptance| known.node == acceptance.node && known.ballot == acceptance.ballot;
         match self.acceptances.iter_mut().find(same) {
-            // A node that was asked was ahead of its feed, which catches up.
+            // The feed has caught up with what the node answered directly.
             Some(known) if acceptance.by_feed && !known.by_feed => *known = acceptance,
             Some(_) => return false,
             None => self.acceptances.push(acceptance),

@@ -12,7 +12,7 @@ const FORMAT: &str = "1-";
 /// Longest text that is read, in bytes: many times what a position of the largest ring takes.
 pub(crate) const MAX_TEXT_BYTES: usize = 32 << 10;
 
-/// A place in one node's feed: everything up to it was told.
+/// A position in one node's feed: every change up to it was reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cursor {
     /// The incarnation that `commit` counts in.
@@ -33,7 +33,7 @@ pub(crate) struct Position {
     pub(crate) delivered: Vec<(u64, Ballot)>,
     /// By the hash of the key: a version up to this was shown and is undecided, so it may have been chosen without being shown again.
     pub(crate) unsure: Vec<(u64, HlcTime)>,
-    /// The same of keys that are not named.
+    /// Like `unsure`, but one bound for all keys.
     pub(crate) unsure_all: HlcTime,
 }
 

@@ -22,9 +22,9 @@ const MAX_BYTES: usize = 16 << 20;
 pub(super) const RANGE_LIMIT: u32 = 1_024;
 /// An answer with fewer bytes of states was not ended early for its size.
 const WHOLE_MAX_BYTES: usize = 1 << 20;
-/// How long a node waits for a change before it says that there is none. Short, so that it is soon known that it had none.
+/// How long a node waits for a change before it answers with none. It is short, so that watchers soon learn that nothing was committed.
 const POLL_WAIT: Duration = Duration::from_millis(300);
-/// Pause after a node that does not answer, or is no source now.
+/// The pause after a node did not answer, or answered that it does not vote.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);
 /// Pause after an empty answer that came too soon: the node is stopping.
 const PAUSE_AFTER_NOTHING: Duration = Duration::from_millis(50);
@@ -43,7 +43,7 @@ pub(super) enum TailRead {
     },
     /// Not kept here: the node itself has to be asked.
     NotKept,
-    /// The node counts anew.
+    /// The node has another incarnation, so its commit numbers cannot be compared with the cursor.
     OtherIncarnation(Cursor),
     /// The node has not been heard of yet.
     Unknown,
@@ -145,7 +145,7 @@ impl Tail {
 
     fn next_range(&self, front: &Front, node: usize) -> FeedRange {
         let status = front.transport.status(node).0;
-        // Where nothing is known, a commit that cannot be makes the node tell where it is.
+        // If the node's position is unknown, ask with an impossible commit number. The node then answers with its position.
         let Cursor { incarnation, commit } = self.end().unwrap_or(Cursor {
             incarnation: status.incarnation.unwrap_or_default(),
             commit: status.commit.unwrap_or(u64::MAX),
@@ -193,12 +193,12 @@ impl Tail {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Log>> {
-        // Every change of the log leaves it whole.
+        // The log is consistent after every change.
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Whether an answer certainly tells all there was. Nodes end an answer early at the limit asked for, or after some mebibytes.
+/// Whether an answer certainly contains all changes. Nodes cut an answer off at the requested limit, or after a few mebibytes.
 pub(super) fn is_whole(reply: &ChangesReply) -> bool {
     let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
     reply.changes.len() < usize::try_from(RANGE_LIMIT).unwrap_or_default() && bytes < WHOLE_MAX_BYTES

@@ -289,7 +289,7 @@ struct Watch {
     /// Nodes whose hole is to be filled.
     holes: BTreeSet<usize>,
     gaps: usize,
-    /// Ids from before a gap are of before everything after it.
+    /// The index in `got` of the first delivery after the last gap. A resume never uses an earlier id.
     first_id: usize,
 }
 
@@ -413,7 +413,7 @@ impl Watch {
         }
     }
 
-    /// Cut off after some event, the last few of which were never read, and back with its id.
+    /// Simulates a disconnect: the client drops the last few events unread and resumes with the id of the one before.
     fn resume(&mut self, world: &mut World) {
         let unread = world.dice.random_range(0..4).min(self.got.len() - self.first_id);
         self.got.truncate(self.got.len() - unread);

@@ -28,7 +28,7 @@ pub(crate) const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
 const MAX_SETTLES: usize = 8;
 /// Records asked for at once when a hole is filled.
 const PAGE_RECORDS: u32 = 512;
-/// Pause before a node is asked again that could not be.
+/// The pause before a node is asked again after a request failed or brought nothing new.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(300);
 
 /// Why continuity is lost.
@@ -98,7 +98,7 @@ pub(super) struct Watcher {
     sources: Vec<Source>,
     jobs: FuturesUnordered<BoxFuture<'static, JobResult>>,
     settling: usize,
-    /// What was accepted before this is not looked for when a node counts anew.
+    /// When a node with a new incarnation is listed to fill a hole, records accepted before this time are ignored.
     since: HlcTime,
     moved: watch::Receiver<()>,
     pieces: mpsc::Sender<Bytes>,
@@ -320,18 +320,19 @@ impl Watcher {
                 let changes: Vec<_> = reply.changes.into_iter().map(Arc::new).collect();
                 self.take_in(node, &changes, cursor, as_of);
                 if before == Some(cursor) {
-                    // Ahead of the tail, which will come here soon.
+                    // This watcher is ahead of the tail. Wait for the tail to catch up.
                     self.sources[node].not_before = Some(Instant::now() + ASK_AGAIN_AFTER);
                 }
             }
-            // No source now, or away: it is a source again later, or says that it has lost something.
+            // The node is away or does not vote. Later it either serves its feed again or reports that changes are lost.
             _ => self.sources[node].not_before = Some(Instant::now() + ASK_AGAIN_AFTER),
         }
     }
 
-    /// A node no longer has what comes after our cursor. Others have, unless too many have lost it: what was chosen is on a quorum.
+    /// Handles a node that no longer has the changes after our cursor. Every chosen change is on a quorum, so other nodes still have it,
+    /// unless too many have lost it.
     fn lost(&mut self, node: usize, cursor: Cursor) {
-        // The node's clock, which came with its answer, is not ahead of ours any more, and its ballots are not ahead of it.
+        // Our clock has merged the clock in the node's answer, and none of the node's ballots is ahead of that. So this bounds the hole.
         let until = self.feeds.front.clocks.tick();
         let holes = self.merger.lost(node, cursor, until);
         self.sources[node].hole += 1;
@@ -343,7 +344,7 @@ impl Watcher {
         }
     }
 
-    /// Lists what a node holds, so that its hole hides nothing that another hole could hide as well.
+    /// Fills a hole by listing the node's records. Otherwise this hole and one in another feed could together hide a change.
     fn list(&mut self, node: usize, after: Option<String>, pause: Duration) {
         let front = Arc::clone(&self.feeds.front);
         let prefix = Key::data(&self.prefix).as_text().to_owned();
@@ -366,7 +367,7 @@ impl Watcher {
                     hole,
                     page: Ok(page),
                 },
-                // Asked again from where it was.
+                // The retry continues from the same key.
                 Err(_) => JobResult::Listed {
                     node,
                     hole,

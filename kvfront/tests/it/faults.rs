@@ -110,7 +110,7 @@ async fn a_change_that_only_mute_nodes_took_is_of_unknown_outcome() {
     assert_eq!(client.value("k").await, settled);
 }
 
-/// However the deadline falls into the last attempt.
+/// This holds wherever the deadline falls within the last attempt.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_that_every_node_refuses_until_the_deadline_is_not_done() {
     let (nodes, addrs) = StandIn::three().await;

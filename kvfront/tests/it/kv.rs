@@ -196,7 +196,7 @@ async fn race(clients: &[Client], rounds: usize) -> Vec<String> {
         let value = clients[round % clients.len()].value(&key).await;
         match winners.as_slice() {
             [(_, new, _)] => assert_eq!(value, Some(json!(new)), "round {round}: {outcomes:?}"),
-            // Not known means either way: one of those took effect, or none of all did.
+            // An unknown outcome may go either way: one of these swaps took effect, or no swap did.
             [] if unknown_ones.len() == clients.len() && value.is_none() => {}
             [] => {
                 let explained = unknown_ones.iter().any(|(_, new, _)| value == Some(json!(new)));

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::stand_in::{Mood, StandIn};
 use crate::support::{Client, DEADLINE, eventually};
 
-/// Ended when the test is, whatever becomes of it.
+/// The process is killed when the test ends, whether it passes or fails.
 struct Program {
     process: Child,
     addr: SocketAddr,
@@ -22,7 +22,7 @@ struct Program {
 }
 
 impl Program {
-    /// Over these nodes, with so many files that may be open unless it asks for more.
+    /// Starts kvfront over these nodes, with a soft limit of `open_files` open files.
     fn start(nodes: &[SocketAddr], open_files: u32, flags: &[&str]) -> Self {
         let nodes: Vec<_> = nodes.iter().map(|node| format!("http://{node}")).collect();
         let mut process = Command::new("sh")

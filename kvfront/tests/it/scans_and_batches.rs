@@ -70,7 +70,7 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
         scan_all(&client, "prefix=s%3A&limit=7").await,
         expected(all.iter().copied())
     );
-    // With two away it is no scan.
+    // With two nodes away, the scan fails.
     cluster.stop_node(1).await;
     let (status, answer) = client.get("/kv?prefix=s%3A").await;
     assert_eq!(

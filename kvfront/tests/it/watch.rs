@@ -88,7 +88,7 @@ impl Events {
         }
     }
 
-    /// Changes until the last of these values has come: keys come in no order among each other.
+    /// Reads changes until all of these values have arrived. Changes of different keys may arrive in any order.
     async fn until_all(&mut self, values: impl IntoIterator<Item = Value>) -> Vec<Event> {
         let mut missing: BTreeSet<String> = values.into_iter().map(|value| value.to_string()).collect();
         let mut changes = Vec::new();
@@ -126,7 +126,7 @@ async fn changes_of_the_prefix_come_in_order_and_locks_do_not(cluster: Cluster) 
     client.cas(json!({"key": "w:1", "old": {"two": 2}, "new": null})).await;
     client.cas(json!({"key": "w:1", "old": 7, "new": "refused"})).await;
     client.delete("/kv/w:1").await;
-    // The same key, as the order is that of each key.
+    // Use the same key, because events are ordered only per key.
     client.put("w:1", json!("end")).await;
     let changes = events.until(&json!("end")).await;
     assert_eq!(
@@ -200,7 +200,7 @@ async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted(mut clu
         cluster.client.put(&format!("k{n}"), json!(n)).await;
     }
     cluster.client.delete("/kv/k3").await;
-    // It forgets what it told, and its disk does not.
+    // The restart empties the node's feed but keeps its records.
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
     let client = cluster.another_front().await;
@@ -214,7 +214,7 @@ async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted(mut clu
         let mut told: BTreeMap<String, Value> = BTreeMap::new();
         let value = |n: i32| if n == 3 { Value::Null } else { json!(n) };
         let is_told = |told: &BTreeMap<String, Value>, n| told.get(&format!("k{n}")) == Some(&value(n));
-        // Keys come in no order among each other.
+        // Changes of different keys may arrive in any order.
         let all = async {
             while !(first..16).chain([3]).all(|n| is_told(&told, n)) {
                 let event = events.change().await;
@@ -242,7 +242,7 @@ async fn when_all_nodes_have_forgotten_the_newest_is_told_or_a_gap() {
     let client = Client::ready(&cluster.addrs(), &[]).await;
     let mut events = Events::open(&client, &format!("after={}", start.id)).await;
     assert_eq!(events.next().await.kind, "position");
-    // What a node that has forgotten holds is listed. Two of them at a time make a gap; one after the other they hide nothing.
+    // The watcher lists the records of a node that lost its feed. Two such nodes at once cause a gap; one after the other, they do not.
     loop {
         let event = events.next().await;
         if event.kind == "gap" || event.data["value"] == 1 {
@@ -288,7 +288,7 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
         let event = events.next().await;
         match event.kind.as_str() {
             "gap" => {
-                // What was put before it may lie in it.
+                // Values written before the gap may be lost in it.
                 last_gap = event.id;
                 client.put("after", json!("the gap")).await;
             }

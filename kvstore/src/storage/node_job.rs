@@ -39,7 +39,7 @@ impl Writer {
         let decision = membership::decide(&before, request, rand::random(), epoch);
         let mut after = decision.status.unwrap_or_else(|| before.clone());
         if after.epoch.is_none() && counts(after.standing) {
-            // The node was started with the order to forget its ring.
+            // The node was started with `adopt_ring`, so it joins the sender's ring.
             after.epoch = Some(epoch);
         }
         if after.peers.len() > MAX_PEERS {

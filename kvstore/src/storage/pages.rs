@@ -122,8 +122,8 @@ impl<'a> RecordSnapshot<'a> {
         view: &'a View,
         unapplied: Arc<Unapplied>,
     ) -> rusqlite::Result<Option<Self>> {
-        // Only a change of `turn` can bring newer records. Some of the unapplied records may have reached the heap; they are the same
-        // there.
+        // The heap gets newer records only when `turn` changes. Within a turn, some unapplied records may reach the heap, but they are
+        // identical there.
         let is_same_turn = NodeRow::read(keys)?.turn == unapplied.node.turn;
         Ok(is_same_turn.then_some(Self { keys, view, unapplied }))
     }

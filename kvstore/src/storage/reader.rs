@@ -322,7 +322,7 @@ fn millis(duration: Duration) -> u64 {
 }
 
 fn lock<T>(idle: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Pushing and popping leave the list whole whatever happens.
+    // The list is valid after every push and pop, even after a panic.
     idle.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

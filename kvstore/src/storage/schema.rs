@@ -57,7 +57,7 @@ const TABLES: &str = "
     ) WITHOUT ROWID, STRICT;
 ";
 
-/// Tables, marks and the node's row in one transaction: a crash leaves an empty database or a whole one. The node is blank.
+/// Creates the tables, the version pragmas and a blank node's row in one transaction. A crash leaves an empty or a complete database.
 pub(crate) fn create(connection: &mut Connection, incarnation: u64) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     transaction.execute_batch(TABLES)?;

@@ -8,7 +8,6 @@
 //! Readers never see uncommitted data, and never an older version of a key after anybody saw a newer one. A slow reader could break this:
 //! it could put its record into the cache after a newer version was committed, and perhaps evicted again. So a record that was read goes
 //! into the cache only if a look-up would still find that same record.
-//! go into the cache while it is still what a look-up would find.
 
 #[cfg(test)]
 mod tests;
@@ -108,7 +107,7 @@ impl View {
     pub(crate) fn look_up(&self, reads: &[(Key, Request)]) -> Lookups {
         let mut inner = self.lock();
         let Progress { floor, standing, .. } = inner.progress();
-        // A node that does not vote may not answer for every key, and only the full record tells for which.
+        // A node that does not vote can answer only for some keys. Deciding which takes the full record, so a digest is not enough.
         let is_enough = |request: &Request| *request == Request::ReadDigest && standing == Standing::Voting;
         let (mut digests, mut found) = (Vec::with_capacity(reads.len()), Vec::with_capacity(reads.len()));
         for (key, request) in reads {

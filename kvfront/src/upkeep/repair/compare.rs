@@ -1,4 +1,4 @@
-//! What replicas should look like, apart from any node: homes alike, everybody else empty.
+//! The expected state of replicas, as pure functions: all homes agree, and all other nodes hold nothing.
 
 use register::Ballot;
 

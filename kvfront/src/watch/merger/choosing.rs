@@ -50,7 +50,7 @@ impl Merger {
             let may_wait = now_ms < proven_ms + HOLD_MS;
             if first == oldest {
                 let follows = open_key.follows(oldest, last, is_whole);
-                // Nodes that were asked are ahead of their feeds, which soon show whether something is missing.
+                // Direct answers of nodes are ahead of their feeds. Wait for the feeds, which will soon show whether a version is missing.
                 if !follows && !open_key.skipped && may_wait {
                     return self.hold(key, proven_ms + HOLD_MS);
                 }
@@ -58,7 +58,8 @@ impl Merger {
             }
             let is_past = |node| is_whole(node) && feeds[node].as_of_ms > Some(proven_ms);
             let fate = open_key.fate(first, bar, is_whole, is_past);
-            // From before the resume: it may have been delivered then, with newer ones after it, or its other acceptances were shown then.
+            // A version from before the resume may already have been delivered, followed by newer ones. Or its other acceptances were shown
+            // before the resume.
             let is_old = last.is_none() && self.delivered.may_be_old(first);
             match fate {
                 Fate::TookEffect if !is_old => {
@@ -89,7 +90,7 @@ impl Merger {
         let open_key = self.open.get_mut(key)?;
         let newest = open_key.newest_proven()?;
         if open_key.agreed.is_none_or(|agreed| newest < agreed) {
-            // At once, the first time.
+            // The first settle starts at once, without the usual delay.
             let is_first =
                 matches!(open_key.settle, Settle::Due(at_ms) if at_ms == open_key.opened_ms + SETTLE_AFTER_MS);
             if is_first && now_ms < open_key.opened_ms + SETTLE_AFTER_MS {

@@ -125,8 +125,8 @@ pub(crate) struct Heap {
     has_new_files: bool,
     /// Readers may still use the bytes after the end of the last part.
     is_sealed: bool,
-    /// Either a sync failed, and the next one would not report the data that the operating system may have dropped. Or it is unknown which
-    /// mark the database has.
+    /// The heap has to be reopened. Either a sync failed, and the next sync would not report data that the operating system dropped, or it
+    /// is unknown which mark the database has.
     is_doubtful: bool,
     moves: HeapChanges,
 }
