@@ -37,7 +37,7 @@ impl Where {
         match self {
             Self::Uniform => uniform(),
             Self::Clusters => {
-                // One of ten centres, around it roughly a bell; drones and orders at the same centres in other shares.
+                // Picks one of ten centres, with unequal probabilities, and adds a roughly bell-shaped offset.
                 let spread = uniform();
                 let more = uniform();
                 let centre = random.random_range(0..10_u32) * random.random_range(0..10) / 9;

@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use crate::graph::{NONE, Side};
 use crate::limit::{LimitReached, Meter};
 
-/// Lets all active vertices of `near` bid, up to `bids_each` times as often as there are bidders. Reduced costs do not become negative;
-/// those of matched edges are at most `epsilon`, if they were. If stopped, this holds too.
+/// Lets the active vertices of `near` bid, on average at most `bids_each` times each. Reduced costs stay non-negative, and those of matched
+/// edges stay at most `epsilon` if they were before. Both also hold if the limit stops the bidding.
 pub(crate) fn bid(
     near: &mut Side,
     far: &mut Side,
@@ -53,7 +53,8 @@ pub(crate) fn bid(
         }
         let mut wanted = best_at;
         if epsilon == 0 && best == second && far.vertex(wanted).mate != NONE {
-            // Taking it would only pass the question on. A tie with a free partner, or with staying unmatched, settles it.
+            // Taking this partner would only displace another bidder. On a tie, take the second choice if it is free; otherwise stay
+            // unmatched.
             if second_at == NONE || far.vertex(second_at).mate != NONE {
                 continue;
             }

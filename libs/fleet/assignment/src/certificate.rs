@@ -77,7 +77,7 @@ pub enum Flaw {
         /// The sum.
         actual: i64,
     },
-    /// A price below 0, or above 0 without anybody who pays it.
+    /// A price below 0, or above 0 for an unmatched column.
     #[error("column {column} has the price {price}")]
     Price {
         /// The column.
@@ -177,7 +177,7 @@ impl Solution {
                 actual,
             });
         }
-        // Follows from the above; a second look at the arithmetic.
+        // This follows from the checks above, and only double-checks the arithmetic.
         debug_assert_eq!(
             self.cost,
             self.values.iter().sum::<i64>() - self.prices.iter().sum::<i64>()

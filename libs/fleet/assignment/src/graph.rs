@@ -78,13 +78,14 @@ impl Vertex {
     }
 }
 
-/// All rows, or all columns. Vacant slots are vertices without edges that lie at their floor, so nobody has to tell them apart.
+/// All rows, or all columns. Vacant slots are vertices without edges that lie at their floor, so the algorithms need no special case for
+/// them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Side {
     pub(crate) vertices: Vec<Vertex>,
-    /// Edges of each vertex, least first (those of columns only while solving). The number of an edge is its cost *plus the floor of the vertex
-    /// at its other end*, so the least that the edge can come to: scans end as soon as that is too much. Rows see plain costs, for the
-    /// floors of columns are 0.
+    /// Edges of each vertex in ascending order; those of columns are sorted only while solving. An edge's number is its cost *plus the
+    /// floor of the vertex at its other end*. That is a lower bound on cost + potential, so a scan can stop at the first number that is too
+    /// high. The edges of rows hold plain costs, because the floors of columns are 0.
     pub(crate) edges: Vec<Vec<Packed>>,
 }
 

@@ -1,9 +1,9 @@
 //! The nearest of many points in the plane, in exact order.
 //!
-//! The points' bounding box is cut into square cells with about [`POINTS_PER_CELL`] points each on the average. A query looks at the cell it
-//! lies in, then at the ring of cells around that, and so on. Whatever lies outside of the rings seen so far is farther away than their
-//! border; so all points found that are not farther than the border may be told, nearest first (the *incremental nearest neighbours*
-//! of Hjaltason and Samet, *Distance Browsing in Spatial Databases*, 1999, on a grid instead of a tree).
+//! The points' bounding box is cut into square cells with about [`POINTS_PER_CELL`] points each on the average. A query looks at the cell
+//! it lies in, then at the ring of cells around that, and so on. Whatever lies outside of the rings seen so far is farther away than their
+//! border; so all points found that are not farther than the border can be returned, nearest first (the *incremental nearest neighbours* of
+//! Hjaltason and Samet, *Distance Browsing in Spatial Databases*, 1999, on a grid instead of a tree).
 //!
 //! Good for points spread over a city, evenly or in clusters. If all but a few lie in a millionth of the box, a query looks at all of them.
 //!
@@ -16,7 +16,7 @@ use std::collections::BinaryHeap;
 /// Points per cell the grid aims at: few enough to find the nearest quickly, enough that most rings hold something.
 pub const POINTS_PER_CELL: usize = 2;
 
-/// A point that cannot be sorted in.
+/// A point with a coordinate that is not finite or too large.
 #[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]
 #[error("point {index} is not usable: both coordinates must be finite and within ±{COORDINATE_MAX:e}")]
 pub struct BadPoint {
@@ -60,7 +60,7 @@ impl Near {
 }
 
 impl Grid {
-    /// Sorts points (x, y) in. There may be at most 2³² of them.
+    /// Builds a grid of points (x, y). There may be at most 2³² of them.
     ///
     /// # Errors
     /// [`BadPoint`], the first one.
@@ -151,7 +151,7 @@ impl Grid {
 fn cell_side(width: f64, height: f64, wanted: usize) -> f64 {
     #[expect(clippy::cast_precision_loss, reason = "about as many as wanted")]
     let wanted = wanted as f64;
-    // Of a thin box, cells along its length: never more than `wanted` on either axis.
+    // In a thin box the cells line up along its length. Neither axis gets more than about `wanted` cells.
     let side = (width * (height / wanted))
         .sqrt()
         .max(width / wanted)
@@ -193,7 +193,8 @@ pub struct Nearest<'a> {
     looked_at: usize,
     /// Whether all rings were seen.
     is_complete: bool,
-    /// Squared distance (as bits, which for numbers not below 0 sort alike) and index of what was seen and not told.
+    /// Points seen but not yet returned: squared distance and index. The distance is stored as bits, which preserves the order of
+    /// non-negative floats.
     found: BinaryHeap<Reverse<(u64, u32)>>,
 }
 
@@ -260,8 +261,8 @@ impl Nearest<'_> {
         if self.row + self.ring < grid.rows {
             border = border.min(at(self.row + self.ring) - above);
         }
-        // Rounding may put a point into the next cell, and may make a distance a little less than it is. Both by relative errors of some
-        // 1e-16, the first one of the distance from the box's corner.
+        // Rounding may put a point into the next cell, and may make a distance a little less than it is. Both are relative errors of about
+        // 1e-16; the first is relative to the distance from the box's corner.
         let border = (border - at(grid.columns.max(grid.rows)) * 1e-14).max(0.0);
         border * border * (1.0 - 1e-12)
     }

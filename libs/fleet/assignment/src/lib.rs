@@ -31,39 +31,39 @@
 //! # How it works
 //!
 //! Imagine a market. Each column has a *price*, from 0 up, and each row wants the candidate with the least cost + price; that sum, or the
-//! unserved cost if it is less, is the row's *value*. If prices are such that everybody gets what it wants, nobody wants the same, and what
-//! nobody takes is free, then the matching is optimal ([`certificate`] shows why, and checks it). So the solver looks for prices. Between any
-//! two steps its state is *proper*:
+//! unserved cost if it is less, is the row's *value*. If every row gets the column that it wants, no two rows share a column, and every
+//! untaken column has price 0, then the matching is optimal ([`certificate`] shows why, and checks it). So the solver looks for prices.
+//! Between any two steps its state is *proper*:
 //!
 //! - cost + price − value, the *reduced cost*, is negative for no candidate, and 0 for every match;
 //! - no price is below 0, no value above the unserved cost.
 //!
-//! All that can still be wrong are unmatched rows whose value is below their unserved cost, and unmatched columns with a price. They are
-//! *active*, and each step makes one less of them. Seen with minus the values, rows and columns play the very same part: each has a
-//! *potential* and a *floor* (minus the unserved cost, or 0) on which it must lie while unmatched. So all steps are written once, for a
-//! *near* and a *far* side:
+//! Only two things can still be wrong: unmatched rows whose value is below their unserved cost, and unmatched columns with a price. These
+//! vertices are *active*, and each step reduces their number by one. With the values negated, rows and columns are symmetric. Each has a
+//! *potential* and a *floor* (minus the unserved cost, or 0), and its potential must equal the floor while it is unmatched. So all steps
+//! are written once, for a *near* and a *far* side:
 //!
 //! 1. `repair` makes the state proper after changes, and spoils as few matches as it can.
 //! 2. `scaling`, only if nothing is known yet: auctions with ever smaller ε find prices that are nearly right.
 //! 3. `bidding`: active vertices bid for their best partners, which settles most of them cheaply.
-//! 4. `search`: from each active vertex left, the shortest augmenting path by Dijkstra's algorithm on reduced costs, as in R. Jonker and
-//!    A. Volgenant, *A shortest augmenting path algorithm for dense and sparse linear assignment problems*, Computing 38 (1987), 325–340. After
-//!    at most as many searches as there are rows and columns nobody is active, whatever the steps before have left.
+//! 4. `search`: from each active vertex left, the shortest augmenting path by Dijkstra's algorithm on reduced costs, as in R. Jonker and A.
+//!    Volgenant, *A shortest augmenting path algorithm for dense and sparse linear assignment problems*, Computing 38 (1987), 325–340.
+//!    Whatever the earlier steps did, at most one search per row and column leaves no vertex active.
 //!
-//! First rows are near, then columns. In an auction from nothing the smaller side bids, so 10,000 orders do not outbid each other for
+//! The rows are the near side first, then the columns. In a cold start the smaller side bids, so 10,000 orders do not outbid each other for
 //! 2,000 drones. Steps 1 to 3 are there for speed only; the proof of the result needs none of them.
 //!
 //! # Staying warm
 //!
-//! Matching and potentials stay between calls. After a change only vertices near to it become active, and each costs at most one search. The
-//! cost is the same as from cold; the matching may be another one that costs the same. Rows and columns have ids ([`RowId`], [`ColumnId`])
-//! that are never used twice; their [slots](RowId::slot) are, and index tables of the caller.
+//! Matching and potentials stay between calls. After a change only vertices near to it become active, and each costs at most one search.
+//! The cost is the same as from cold; the matching may be another one that costs the same. Rows and columns have ids ([`RowId`],
+//! [`ColumnId`]) that are never reused. Their [slots](RowId::slot) are reused, and can index the caller's tables.
 //!
 //! # Ties
 //!
-//! The result is a function of the calls made, in their order, and of nothing else: no hashing, no clock, no randomness. Vertices are taken by
-//! their slots; of edges that are equally good the one with the lower cost, then the lower slot is looked at first; of paths
-//! equally long the one that was finished first; and who can be matched or not for the same cost is mostly left as it is.
+//! The result is a function of the calls made, in their order, and of nothing else: no hashing, no clock, no randomness. Vertices are
+//! processed in slot order. Among equally good edges, the lower cost comes first, then the lower slot. Among equally long paths, the one
+//! completed first wins. A vertex that costs the same matched or unmatched usually stays as it is.
 //!
 //! # Limits
 //!

@@ -1,6 +1,6 @@
 //! Limits on the length of a call, counted in work instead of time, so that results are reproducible.
 
-/// Work between two looks at the caller's own condition: some hundred microseconds.
+/// Work between two calls of `keep_going`: some hundred microseconds.
 const LOOK_EVERY: u64 = 1 << 16;
 
 /// A call that reached its limit. What it has done so far is kept: calling again goes on from there.
@@ -44,7 +44,7 @@ impl<'a> Meter<'a> {
         self.work += work as u64;
     }
 
-    /// Counts work, and says when it is enough.
+    /// Counts work, and fails once the limit is reached or `keep_going` returns false.
     #[inline]
     pub(crate) fn add(&mut self, work: u64) -> Result<(), LimitReached> {
         self.work += work;
@@ -57,7 +57,7 @@ impl<'a> Meter<'a> {
     #[cold]
     fn look(&mut self) -> Result<(), LimitReached> {
         if self.work >= self.limit || !(self.keep_going)(self.work) {
-            // Once stopped, stopped: also for the next one who asks.
+            // Stopping is permanent: every later `add` fails too.
             self.limit = 0;
             self.look_at = 0;
             return Err(LimitReached);

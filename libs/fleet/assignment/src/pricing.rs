@@ -9,7 +9,7 @@ use crate::limit::Stopped;
 use crate::slots::{ColumnId, RowId};
 use crate::solver::{Error, Solver, Summary};
 
-/// Most pairs added to a row in one round, the best ones. The others are mostly not so good any more once those are there.
+/// Most pairs added to a row in one round, the best ones. Once those are added, most of the others no longer improve the matching.
 const ADDED_PER_ROUND: usize = 8;
 
 /// Why there is no optimum over all pairs.
@@ -18,7 +18,7 @@ pub enum PricingError {
     /// The limit was reached.
     #[error(transparent)]
     Stopped(#[from] Stopped),
-    /// A pair that was told cannot be.
+    /// The callback supplied an unknown column or a cost out of range.
     #[error(transparent)]
     Refused(#[from] Error),
 }
@@ -26,15 +26,15 @@ pub enum PricingError {
 impl Solver {
     /// Finds the matching that is optimal over all pairs, also those not listed as candidates.
     ///
-    /// `unlisted(solver, row, below, pairs)` is asked for each row, some rounds long. It must append to `pairs` every column that the row may
-    /// take for a cost less than `below`, with the cost; more do no harm. Listed candidates may be left out. `below` is the row's value less
-    /// the lowest price, so no others matter; `solver` tells all prices, for callers who can rule out more by them. Pairs that are needed
-    /// become candidates.
+    /// `unlisted(solver, row, below, pairs)` is called for each row in every round. It must append to `pairs` every column that the row may
+    /// take for a cost less than `below`, with the cost; more do no harm. Listed candidates may be left out. `below` is the row's value
+    /// less the lowest price, so no others matter; `solver` exposes all prices, so that the callback can rule out more columns. Pairs that
+    /// are needed become candidates.
     ///
     /// The limit is as in [`solve_within`](Solver::solve_within), over all rounds; what `unlisted` does is not counted.
     ///
     /// # Errors
-    /// [`PricingError::Stopped`] at the limit, [`PricingError::Refused`] for a column or cost that cannot be.
+    /// [`PricingError::Stopped`] at the limit, [`PricingError::Refused`] for an unknown column or a cost out of range.
     pub fn solve_with_pricing(
         &mut self,
         limit: u64,

@@ -1,12 +1,12 @@
-//! The priority queue of a search. What comes out is never less than what came out before, so buckets replace a heap.
+//! The priority queue of a search. Popped numbers never decrease, so buckets can replace a binary heap.
 
 use crate::graph::Packed;
 
 /// One bucket per bit in which a number may first differ from the one taken last, and one for those equal to it.
 const BUCKETS: usize = 65;
 
-/// A radix heap (Ahuja, Mehlhorn, Orlin, Tarjan: *Faster algorithms for the shortest path problem*, 1990). Ordered by the number alone; of equal
-/// ones that came in last is mostly taken first, and the same calls give the same order.
+/// A radix heap (Ahuja, Mehlhorn, Orlin, Tarjan: *Faster algorithms for the shortest path problem*, 1990). It orders by the number alone.
+/// Ties usually pop last in, first out, and the same calls give the same order.
 #[derive(Debug, Clone)]
 pub(crate) struct Queue {
     buckets: [Vec<Packed>; BUCKETS],
@@ -26,7 +26,7 @@ impl Default for Queue {
 }
 
 impl Queue {
-    /// Empties it; from now on numbers from 0 up may come.
+    /// Empties the queue. It then accepts any number from 0 up.
     pub(crate) fn clear(&mut self) {
         self.buckets[0].clear();
         while self.filled != 0 {

@@ -19,12 +19,12 @@ pub(crate) enum RowState {
     New,
 }
 
-/// Which potentials start high when nothing is known yet.
+/// The initial potentials of a cold start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Start {
-    /// Prices at 0: rows are to be searched for.
+    /// Prices start at 0, and searches start from rows.
     Rows,
-    /// Values at the unserved cost: columns are.
+    /// Values start at the unserved cost, and searches start from columns.
     Columns,
 }
 
@@ -70,7 +70,7 @@ fn mend(rows: &Side, columns: &mut Side, states: &mut [RowState], changed: &mut 
                 break; // sorted, and prices are not negative
             }
             let column = columns.vertex(edge.vertex());
-            // The edge to the mate does not count: the value falls along with it, and nobody is the worse.
+            // The edge to the mate does not count: the row's value falls with its cost, and no match is lost.
             if edge.number() + vertex.potential + column.potential < 0 && edge.vertex() != vertex.mate {
                 broken.push((row, *edge));
                 at_row[row as usize] += 1;
@@ -80,7 +80,7 @@ fn mend(rows: &Side, columns: &mut Side, states: &mut [RowState], changed: &mut 
     }
     for (row, edge) in broken {
         let column = columns.vertex_mut(edge.vertex());
-        // Nobody loses a match by the price of an unmatched column.
+        // Raising the price of an unmatched column breaks no match, so such a column wins ties.
         let in_favour = at_column[edge.vertex() as usize] + u32::from(column.mate == NONE);
         if in_favour <= at_row[row as usize] {
             continue;
@@ -98,7 +98,7 @@ fn settle(rows: &mut Side, columns: &mut Side, row: u32) {
     let Vertex { floor, mate, .. } = *rows.vertex(row);
     let (mut value, mut mate_offer) = (-floor, FAR);
     for edge in rows.edges(row) {
-        // Not "at least": the mate may be among the equal ones.
+        // `>` rather than `>=`: the mate's edge may cost exactly `value`.
         if edge.number() > value {
             break;
         }

@@ -23,7 +23,8 @@ const FACTOR: i64 = 5;
 /// scan more edges than the searches saved.
 const LAST_PART: i64 = 64;
 
-/// Bids per bidder and auction; usually a tenth is enough. What goes on longer is a fight of many for few, for which searches are better.
+/// Most bids per bidder and auction; a tenth of this is usually enough. A longer auction means that many bidders compete for few partners,
+/// which searches resolve faster.
 const BIDS_EACH: usize = 100;
 
 /// How much costs differ.
@@ -56,7 +57,7 @@ pub(crate) fn scale(
     outcome
 }
 
-/// Lowers the potentials of `near` as far as edges allow, and parts those whose edge's reduced cost is still above `slack`.
+/// Lowers the potentials of `near` as far as edges allow, and unmatches pairs whose reduced cost is still above `slack`.
 fn tighten(near: &mut Side, far: &mut Side, slack: i64, meter: &mut Meter<'_>) {
     for number in near.numbers() {
         let vertex = near.vertex(number);

@@ -6,13 +6,13 @@
 //! in two ways, and the nearer end is taken:
 //!
 //! - at an unmatched far vertex. The edges of the path to it change between matched and unmatched, so one more pair is matched;
-//! - at a near vertex that may rather stay unmatched: the distance is then that of the vertex plus what its potential is above its floor.
-//!   The path changes likewise: `source` gets matched, the other one loses its match, lies at its floor, and is done. It may be `source`
-//!   itself, with an empty path.
+//! - at a near vertex that is better left unmatched. The distance of this end is that of the vertex plus the height of its potential above
+//!   its floor. The path flips in the same way: `source` gets matched, and the near vertex loses its match and becomes inactive at its
+//!   floor. That vertex may be `source` itself, with an empty path.
 //!
-//! Let `end` be the distance of the end. Potentials of near vertices at distance `d < end` fall by `end - d`, of far ones they rise by as much:
-//! then no reduced cost is negative, those on the path are 0, and nobody who was not active has become it. This is the primal-dual
-//! step of Jonker and Volgenant, with an unmatched state for everybody.
+//! Let `end` be the distance of the end. Potentials of near vertices at distance `d < end` fall by `end - d`, of far ones they rise by as
+//! much: then no reduced cost is negative, those on the path are 0, and no inactive vertex has become active. This is the primal-dual step
+//! of Jonker and Volgenant, extended so that any vertex may stay unmatched.
 
 use crate::graph::{FAR, NONE, Packed, Side};
 use crate::limit::{LimitReached, Meter};
@@ -85,7 +85,7 @@ fn grow(
         let edges = near.edges(from);
         let mut scanned = 0;
         for edge in edges {
-            // Edges are sorted: no later one can lead anywhere before the end.
+            // Edges are sorted: no later one can give a path shorter than the best one found.
             if base + edge.number() >= nearest_end {
                 break;
             }
@@ -115,7 +115,7 @@ fn grow(
             if first.number() >= nearest_end {
                 return Ok((end, nearest_end));
             }
-            // A vertex reached again by a shorter path was settled by that one.
+            // Skip stale entries: a shorter path has already settled their vertex.
             if first.number() == far.vertex(first.vertex()).distance {
                 break first;
             }

@@ -21,7 +21,7 @@ macro_rules! id {
             }
 
             #[doc = concat!("The ", $what, "'s place, for tables of the caller: below the largest number of ", $what, "s there ever were at once,")]
-            /// and nobody else's as long as this one is there.
+            /// and not reused until this one is removed.
             #[must_use]
             pub fn slot(self) -> usize {
                 self.slot as usize
@@ -47,7 +47,7 @@ macro_rules! id {
 id!(RowId, "row");
 id!(ColumnId, "column");
 
-/// Which slots are taken, and how often each was.
+/// Tracks which slots are taken, and the generation of each.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Slots {
     /// Odd while taken.
@@ -56,7 +56,7 @@ pub(crate) struct Slots {
 }
 
 impl Slots {
-    /// Slot and generation for a newcomer; nothing when [`VERTICES_MAX`] are taken.
+    /// Allocates a slot and returns it with its generation. `None` when [`VERTICES_MAX`] are taken.
     pub(crate) fn take(&mut self) -> Option<(u32, u32)> {
         let slot = match self.vacant.pop() {
             Some(slot) => slot,

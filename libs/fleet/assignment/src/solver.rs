@@ -9,8 +9,8 @@ use crate::scaling::{Spread, scale};
 use crate::search::{Scratch, search};
 use crate::slots::{ColumnId, RowId, Slots};
 
-/// Bids per active vertex before it is searched for. More would settle a few more, but where partners are short, prices climb in small
-/// steps that one search makes at once.
+/// Bids per active vertex before it is searched for. More bids would settle a few more vertices. But where partners are scarce, bids raise
+/// prices in small steps, while one search raises them at once.
 const BIDS_EACH: usize = 4;
 
 /// Why a change was refused. Nothing has changed then.
@@ -25,12 +25,12 @@ pub enum Error {
     /// A cost beyond ±[`COST_MAX`].
     #[error("cost {0} is outside ±{COST_MAX}")]
     CostOutOfRange(i64),
-    /// As many rows or columns as there may be.
+    /// The maximum number of rows or columns is reached.
     #[error("there are {VERTICES_MAX} already")]
     Full,
 }
 
-/// What solving came to.
+/// The result of solving.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Summary {
     /// The least possible cost: of all taken candidates and all unmatched rows together.
@@ -45,8 +45,7 @@ pub struct Summary {
 
 /// A minimum-cost matching of rows and columns that is kept while both come, go and change. See the [crate](crate) for how.
 ///
-/// Changes cost little; [`solve`](Self::solve) does the work. What is asked about the matching before that is as of the last time, less
-/// what was removed since.
+/// Changes cost little; [`solve`](Self::solve) does the work. Until then, queries return the last matching, without what was removed since.
 ///
 /// Deterministic: the same calls in the same order give the same ids, the same matching, and the same counts of work.
 #[derive(Debug, Clone)]
@@ -58,12 +57,12 @@ pub struct Solver {
     states: Vec<RowState>,
     /// Per column, how many of its edges, from the first, are sorted.
     sorted: Vec<usize>,
-    /// Per row, the floor that is in the columns' edges to it. Another one gets there when solving.
+    /// Per row, the floor that the columns' edges to it include. A changed floor is copied there at the next solve.
     mirrored_floors: Vec<i64>,
-    /// Whether prices mean nothing yet.
+    /// Whether the next solve starts cold, without useful prices.
     is_cold: bool,
     scratch: Scratch,
-    /// Per column, where it was last met in a list of candidates.
+    /// Per column, the `mark` of the last candidate list that contained it. Used to drop duplicates.
     marks: Vec<u64>,
     mark: u64,
 }
@@ -180,7 +179,7 @@ impl Solver {
         Ok(())
     }
 
-    /// Adds candidates to those a row has. For a column that is one already the new cost counts.
+    /// Adds candidates to those a row has. If a column is already a candidate, the new cost replaces the old one.
     ///
     /// # Errors
     /// [`Error::NoSuchRow`], [`Error::NoSuchColumn`], [`Error::CostOutOfRange`].
@@ -210,7 +209,7 @@ impl Solver {
         if vertex.floor == -unserved {
             return Ok(());
         }
-        // A row that is left unserved goes on wanting to be, until `repair` has seen what columns say to that.
+        // An unserved row stays at its floor, the new one, until `repair` has checked it against its candidates.
         let rests = vertex.mate == NONE && vertex.potential == vertex.floor;
         vertex.floor = -unserved;
         vertex.potential = if rests {
@@ -241,7 +240,7 @@ impl Solver {
     pub fn solve(&mut self) -> Summary {
         match self.solve_while(u64::MAX, |_| true) {
             Ok(summary) => summary,
-            // Nobody counts to 2^64 edges.
+            // A limit of `u64::MAX` is never reached.
             Err(stopped) => unreachable!("{stopped}"),
         }
     }
@@ -249,9 +248,9 @@ impl Solver {
     /// Finds the matching of least cost, unless it takes about `limit` scanned edges or more.
     ///
     /// # Errors
-    /// [`Stopped`] at the limit. What is matched then is matched well among itself, but rows may be unmatched that should not be: the
-    /// caller may give them what is free, or call again, which goes on. A search under way is begun anew then, so a limit below one search
-    /// (at most all edges and rows) may never get through; adding up the changes is not limited either.
+    /// [`Stopped`] at the limit. The partial matching is optimal among the matched rows and columns, but some rows may wrongly be
+    /// unmatched. The caller may give them free columns, or call again to resume. An interrupted search starts over, so a limit below the
+    /// work of one search (at most all edges and rows) may never finish. The limit does not interrupt the initial repair after changes.
     pub fn solve_within(&mut self, limit: u64) -> Result<Summary, Stopped> {
         self.solve_while(limit, |_| true)
     }
@@ -315,22 +314,23 @@ impl Solver {
         self.columns.numbers().filter_map(|column| self.column_id(column))
     }
 
-    /// What a column was worth when last solved: one more of its kind would save at most that much. 0 for one that is not there.
+    /// A column's price at the last solve: one more identical column would save at most this much. 0 for an unknown column.
     #[must_use]
     pub fn price(&self, column: ColumnId) -> i64 {
         self.check_column(column)
             .map_or(0, |()| self.columns.vertex(column.vertex()).potential)
     }
 
-    /// What a row cost when last solved, with the price of what it took: the unserved cost for an unmatched one. A candidate changes
-    /// nothing unless its cost and price are below. 0 for one that is not there.
+    /// A row's value at the last solve: the cost plus the price of its column, or the unserved cost if it is unmatched. A new candidate
+    /// matters only if its cost plus price is below this. 0 for an unknown row.
     #[must_use]
     pub fn value(&self, row: RowId) -> i64 {
         self.check_row(row)
             .map_or(0, |()| -self.rows.vertex(row.vertex()).potential)
     }
 
-    /// Problem, matching and duals in plain numbers, rows and columns in the order of their slots. The solution is one right after solving.
+    /// Problem, matching and duals in plain numbers, rows and columns in the order of their slots. The solution is valid only right after
+    /// solving.
     #[must_use]
     pub fn export(&self) -> (Instance, Solution) {
         let mut number_of = vec![0; self.columns.vertices.len()];
@@ -378,7 +378,7 @@ impl Solver {
         self.mirror_floors();
         for (edges, sorted) in self.columns.edges.iter_mut().zip(&mut self.sorted) {
             if *sorted < edges.len() {
-                // Stable, as that one is fast where a large part is sorted already.
+                // The stable sort is fast on input that is mostly sorted.
                 edges.sort();
                 *sorted = edges.len();
             }
@@ -391,7 +391,7 @@ impl Solver {
         repair(&mut self.rows, &mut self.columns, &mut self.states, start, meter);
     }
 
-    /// Brings the floors of rows that have others now into the columns' edges.
+    /// Updates the columns' edges for rows whose floor has changed.
     fn mirror_floors(&mut self) {
         let floors = &mut self.mirrored_floors;
         let rises: Vec<i64> = (self.rows.vertices.iter().zip(floors.iter_mut()))
@@ -419,7 +419,7 @@ impl Solver {
         } = self;
         if self.is_cold && self.row_slots.taken() > 0 {
             self.is_cold = false;
-            // The smaller side bids: it can be satisfied, and need not be outbid for long.
+            // The smaller side bids: there are enough partners for it, so its bidders do not outbid each other for long.
             if self.column_slots.taken() < self.row_slots.taken() {
                 scale(columns, rows, spread, meter)?;
             } else {
@@ -482,7 +482,7 @@ impl Solver {
         edges
     }
 
-    /// Gives a row these edges, telling the columns only what is different.
+    /// Gives a row these edges, and updates the columns' copies only where they differ.
     fn replace_edges(&mut self, row: u32, edges: Vec<Packed>) {
         let old = std::mem::take(&mut self.rows.edges[row as usize]);
         let mate = self.rows.vertex(row).mate;

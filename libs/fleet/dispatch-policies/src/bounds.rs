@@ -42,7 +42,7 @@ pub struct Conditions<'a> {
     pub km_per_min: f64,
     /// Weight classes, if there are several.
     pub classes: Option<&'a Classes>,
-    /// What happens at each order's doors, by index; nothing for orders beyond its end.
+    /// Service times of each order, by index. Orders beyond the end of the slice have none.
     pub doors: &'a [Doors],
 }
 
@@ -88,8 +88,8 @@ impl Bounds {
         }
     }
 
-    /// The bounds for orders that were flown somewhere else than in a world of ours, by drones whose speeds add up to `fleet_km_per_min`. `work` is
-    /// sorted by the time they were placed. Of a fleet without speed only the first bound is told; 0 for no orders.
+    /// The bounds for orders flown outside a simulated world, by drones whose speeds add up to `fleet_km_per_min`. `work` is sorted by
+    /// placement time. The second bound is 0 if the fleet's speed is 0. Both are 0 without orders.
     #[must_use]
     pub fn of_work(work: &[Work], fleet_km_per_min: f64) -> Self {
         let direct = work.iter().map(|order| order.direct_km / order.fastest_km_per_min);
@@ -114,7 +114,7 @@ impl Bounds {
     }
 }
 
-/// A time that sorts. Times are never NaN here; were they, `total_cmp` would still be an order.
+/// A time that implements `Ord`. Times are never NaN here, and `total_cmp` would order NaN too.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Remaining(f64);
 
@@ -132,7 +132,7 @@ impl PartialOrd for Remaining {
     }
 }
 
-/// Of each order: when it was placed, in that order, and the minutes that it takes the fast machine.
+/// The mean time from order to delivery under SRPT. Each entry is (placement time, minutes on the fast machine), sorted by placement time.
 fn srpt_mean(orders: &[(f64, f64)]) -> f64 {
     let mut waiting: BinaryHeap<Reverse<(Remaining, usize)>> = BinaryHeap::new();
     let mut now = 0.0_f64;
@@ -158,7 +158,7 @@ fn srpt_mean(orders: &[(f64, f64)]) -> f64 {
     mean(flows.into_iter())
 }
 
-/// The mean; 0 of nothing.
+/// The mean; 0 if there are no values.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
 pub fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {

@@ -33,8 +33,8 @@ impl Classes {
         has == needs || (has > needs && self.heavier_may)
     }
 
-    /// Minutes on top of the flight, or nothing if the drone must not: [`CLASS_STEP_KM`] per class, and what the loaded leg takes longer than with
-    /// a drone of the parcel's own class.
+    /// The pair's cost in minutes on top of the flight: [`CLASS_STEP_KM`] per class step, plus the extra time of the loaded leg compared
+    /// with a drone of the parcel's own class. `None` if the drone must not carry the order.
     #[must_use]
     pub fn extra_min(&self, order: &Order, drone: &Drone, loaded_km: f64) -> Option<f64> {
         let (has, needs) = (self.drones[index(drone.id)], self.orders[index(order.id)]);
@@ -71,7 +71,7 @@ pub struct Energy {
     pub margin_pct: f64,
     /// At or below this a drone gets no order, and goes to charge when it has nothing to do.
     pub critical_pct: f64,
-    /// Up to where it is charged.
+    /// The level to which a battery is charged.
     pub full_pct: f64,
     /// Gained per minute at a charger.
     pub charge_pct_per_min: f64,
@@ -97,7 +97,7 @@ impl Energy {
         km * self.per_km_pct + self.margin_pct
     }
 
-    /// Whether a drone charged at the charger nearest to the origin can fly the order. If not, nobody ever can.
+    /// Whether a drone charged at the charger nearest to the origin can fly the order. If not, no drone ever can.
     #[must_use]
     pub fn can_ever_fly(&self, ways: &dyn Ways, order: &Order) -> bool {
         let (charger, _) = self.nearest(ways, order.origin);
@@ -106,7 +106,7 @@ impl Energy {
     }
 }
 
-/// What happens at an order's doors, and when.
+/// An order's service times at pick-up and delivery, and the earliest time of delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Doors {
     /// From the drone's arrival at the origin until it leaves with the parcel.

@@ -24,7 +24,7 @@ impl Point {
         (dx * dx + dy * dy).sqrt()
     }
 
-    /// Where one is after `km` of the straight way to `goal`; there, if it is not farther.
+    /// The point reached after flying `km` straight towards `goal`. It stops at `goal`.
     #[must_use]
     pub fn towards(self, goal: Self, km: f64) -> Self {
         let all = self.km_to(goal);
@@ -36,19 +36,19 @@ impl Point {
     }
 }
 
-/// How one flies from place to place.
+/// The routes that drones fly between points.
 pub trait Ways {
-    /// Length of the way, in km: never less than the straight line, and 0 to where one is.
+    /// Length of the way, in km: never less than the straight line, and 0 from a point to itself.
     fn km(&self, from: Point, to: Point) -> f64;
 
-    /// Where one is after `km` of it; at its end, if it is not longer.
+    /// The point reached after flying `km` of the route. It stops at `to`.
     fn after(&self, from: Point, to: Point, km: f64) -> Point;
 
     /// The place nearest to `point` where a drone may wait.
     fn stay(&self, point: Point) -> Point;
 }
 
-/// Nothing is in the way anywhere.
+/// Straight routes: there are no obstacles.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Straight;
 

@@ -23,7 +23,7 @@ impl Order {
     }
 }
 
-/// A drone: from where and when on it can fly to a pick-up.
+/// A drone, described by where and when it can start for a pick-up.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Drone {
     /// The caller's name for it.
@@ -104,8 +104,8 @@ pub trait Pairs {
         100.0
     }
 
-    /// Minutes on top of what it costs anyway to leave the order without a drone; negative for one that may rather wait than others. Must be
-    /// small beside [`MatchingSettings::unserved_min`](crate::MatchingSettings), and the same when asked again.
+    /// Minutes added to the cost of leaving the order unserved. Negative for an order that should wait rather than others. Must be small
+    /// beside [`MatchingSettings::unserved_min`](crate::MatchingSettings), and the same when asked again.
     fn patience_min(&self, _order: &Order) -> f64 {
         0.0
     }
@@ -169,7 +169,7 @@ pub struct Snapshot<'a> {
     pub now_min: f64,
     /// Orders not picked up, oldest first; also those that a drone is on its way to.
     pub orders: &'a [Order],
-    /// Drones that are, or will be, there for orders.
+    /// Drones that are available for orders, now or later.
     pub drones: &'a [Drone],
     /// Which drone may take which order.
     pub pairs: &'a dyn Pairs,
@@ -181,10 +181,10 @@ pub struct Snapshot<'a> {
 /// what they do.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Plan {
-    /// The drones that fly to a pick-up now: (order, drone), as indices in the snapshot. Each order and each drone at most once in these and the
-    /// next; these drones are ready.
+    /// The drones that fly to a pick-up now: (order, drone), as indices in the snapshot. These drones are ready. Each order and each drone
+    /// appears at most once in `pickups` and `promised` together.
     pub pickups: Vec<(usize, usize)>,
-    /// Which orders wait for a drone that is not ready: (order, drone). Nothing is promised to anybody by it; it tells why an order waits.
+    /// Which orders wait for a drone that is not ready: (order, drone). This is not binding; it only explains why an order waits.
     pub promised: Vec<(usize, usize)>,
     /// Ready drones without an order, and where they should wait.
     pub moves: Vec<(usize, Point)>,
@@ -192,7 +192,7 @@ pub struct Plan {
 
 /// Decides who flies what. A pure function: the same snapshot gives the same plan.
 ///
-/// A policy keeps no state. What it should remember (who is on the way to what) is in the snapshot, so nothing is lost when the process is.
+/// A policy keeps no state. The snapshot says which drone is flying to which order, so a crash loses nothing.
 pub trait Policy {
     /// The plan for a snapshot.
     fn plan(&self, snapshot: &Snapshot<'_>) -> Plan;

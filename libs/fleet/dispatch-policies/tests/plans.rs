@@ -147,7 +147,7 @@ fn a_swap_must_be_worth_it() {
     assert!(swapped(4.8) && !swapped(4.95));
 }
 
-/// In a large fleet only the nearest are listed; that they suffice shows against all of them.
+/// A large fleet lists only the nearest drones. Comparing with all drones listed shows that they suffice.
 #[test]
 fn large_fleets_are_matched_as_well_from_the_nearest() {
     let spread =
@@ -205,7 +205,8 @@ impl Pairs for Walled {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
-    /// With no more orders than candidates each, nobody better is left out: of an order's nearest drones by the way at least one is free.
+    /// No order has fewer candidates than there are orders, so one of its nearest drones by route is always free. A farther drone cannot
+    /// improve the plan.
     #[test]
     fn large_fleets_are_matched_as_well_from_the_nearest_where_a_wall_is_in_the_way(
         origins in prop::collection::vec((9.0..11.0_f64, 0.0..12.0_f64), 1..32),

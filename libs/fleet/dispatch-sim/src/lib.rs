@@ -5,7 +5,7 @@
 //! by event. [`world::Settings`] can add weight classes, batteries and chargers ([`fleet`]), and [`Ways`] round obstacles. [`pdptw`] reads and
 //! writes the benchmarks of Li and Lim. `dronedispatch simulate` prints the comparison.
 //!
-//! The policies are those of the crate `dispatch-policies`, which the dispatcher runs too. All of it is also found under the names of this crate.
+//! The policies are those of the crate `dispatch-policies`, which the dispatcher runs too. This crate re-exports it.
 //!
 //! # A policy of your own
 //!

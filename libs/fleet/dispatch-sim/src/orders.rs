@@ -10,10 +10,10 @@ use dispatch_policies::snapshot::Order;
 /// Geometry and Geometric Probability*, 1976.)
 pub const MEAN_DISTANCE_IN_UNIT_SQUARE: f64 = 0.521_405_433_164_720_7;
 
-/// The time that an order takes of a drone, in loaded legs, by the definition of utilisation: a quarter is flown empty on top.
+/// The drone time per order that the definition of utilisation assumes, as a multiple of the loaded leg: empty flight adds a quarter.
 pub const EMPTY_FLIGHT_FACTOR: f64 = 1.25;
 
-/// How often a place is drawn until it is free: with a tenth of all places free, in vain once in 10^45 times.
+/// Most attempts to draw a free place. If a tenth of all places is free, all attempts fail once in 10^45 times.
 pub const TRIES: usize = 1_000;
 
 /// When orders are placed.
@@ -28,8 +28,8 @@ pub enum Arrivals {
     Burst,
 }
 
-/// The cycle of [`Arrivals::Bursty`], which is that of the order generator as 28 times accelerated drones see it: minutes, and the rate as a
-/// multiple of the mean. Calm, peak, calm, silence.
+/// The phases of [`Arrivals::Bursty`]: calm, peak, calm, silence. Each is (minutes, rate as a multiple of the mean). This is the order
+/// generator's cycle in the simulated time of drones that run 28 times faster than real time.
 pub const CYCLE: [(f64, f64); 4] = [
     (14.0, 4.0 / 3.0),
     (14.0 / 3.0, 16.0 / 3.0),
@@ -50,7 +50,7 @@ pub struct Reference {
     pub utilisation: f64,
     /// How many orders, at most.
     pub orders: usize,
-    /// Until when orders are placed; infinite until there are [`Reference::orders`].
+    /// The time at which orders stop. If it is infinite, they stop after [`Reference::orders`] orders.
     pub until_min: f64,
     /// When they are placed.
     pub arrivals: Arrivals,
@@ -97,7 +97,7 @@ impl Reference {
             .expect("the first place that is drawn is free")
     }
 
-    /// The same with all places where `is_free`; nothing if too few are. A place that is not free is drawn again.
+    /// As [`Self::draw`], but uses only places that satisfy `is_free`. `None` if too few do. A place that is not free is drawn again.
     #[must_use]
     pub fn draw_where(&self, is_free: impl Fn(Point) -> bool) -> Option<(Vec<Order>, Vec<Point>)> {
         let mut random = StdRng::seed_from_u64(self.seed);
@@ -137,7 +137,7 @@ impl Reference {
         Some((orders, drones))
     }
 
-    /// At most so many orders are drawn: in a burst as many as would be placed until the end.
+    /// The most orders to draw. A burst has as many as the mean rate would give by `until_min`.
     fn count(&self) -> usize {
         if self.arrivals != Arrivals::Burst || self.until_min.is_infinite() {
             return self.orders;
@@ -152,8 +152,8 @@ impl Reference {
     }
 }
 
-/// When `work` minutes at the mean rate have passed since `now_min`, by the rates of [`CYCLE`] (the time change of an inhomogeneous Poisson
-/// process: E. Çinlar, *Introduction to Stochastic Processes*, 1975).
+/// Converts a gap of `work` minutes at the mean rate, starting at `now_min`, to the next arrival time under the rates of [`CYCLE`] (the
+/// time change of an inhomogeneous Poisson process: E. Çinlar, *Introduction to Stochastic Processes*, 1975).
 fn through_the_cycle(now_min: f64, mut work: f64) -> f64 {
     let length: f64 = CYCLE.iter().map(|(min, _)| min).sum();
     let mut begin = (now_min / length).floor() * length;

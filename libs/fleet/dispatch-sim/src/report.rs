@@ -2,8 +2,8 @@
 
 use dispatch_policies::bounds::mean;
 
-/// A policy is unstable if the orders that wait when new ones are placed more than grow by this factor from the second quarter of a run to the
-/// last. A backlog that grows steadily grows by 7/3 between the middles of the two; one that is stable varies.
+/// A policy is unstable if the backlog seen by new orders grows by more than this factor from the second quarter of a run to the last. A
+/// linearly growing backlog grows by 7/3 between the middles of these quarters; a stable one only fluctuates.
 pub const GROWTH_MAX: f64 = 1.75;
 
 /// What became of an order. Minutes on the world's clock.
@@ -28,7 +28,7 @@ pub struct Trip {
 pub struct Flown {
     /// With parcels; km.
     pub loaded_km: f64,
-    /// To pick-ups, also those that somebody else made in the end; km.
+    /// To pick-ups, including flights for orders that another drone picked up in the end; km.
     pub to_pickups_km: f64,
     /// To places to wait at; km.
     pub to_places_km: f64,
@@ -104,7 +104,7 @@ pub struct Charging {
     pub stays: usize,
     /// Of these, how many had to wait for a slot.
     pub queued: usize,
-    /// How long they waited for a slot, those included that did not have to.
+    /// Waiting times for a slot, including those of 0.
     pub waits: Times,
     /// The least that any battery ever had, percent.
     pub least_battery_pct: f64,
@@ -126,8 +126,8 @@ impl Report {
             to_deliver: times(|trip| trip.delivered_min),
             open_early,
             open_late,
-            // A few orders more than a few are no trend: the growth must also be more than one order per drone. A burst at one time
-            // is no arrival process that a backlog could grow under.
+            // A small backlog can exceed the factor by chance, so it must also grow by more than one order per drone. A run whose orders
+            // all arrive at once has no ongoing arrivals, and counts as stable.
             is_stable: open_late <= GROWTH_MAX * open_early || open_late - open_early <= fleet || is_burst(trips),
             flown: *flown,
             charging: Charging::default(),

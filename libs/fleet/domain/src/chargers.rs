@@ -14,7 +14,7 @@ use crate::energy::FULL_PCT;
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
 
-/// Default of `CHARGER_SLOTS`: as many as are needed.
+/// Default of `CHARGER_SLOTS`; 0 means unlimited.
 pub const DEFAULT_CHARGER_SLOTS: u32 = 0;
 
 /// Most slots per charge point that can be set: more than any fleet has drones.
@@ -30,7 +30,8 @@ pub struct Place {
 }
 
 impl Place {
-    /// Whether it is still the place of `drone`, found at `now` (Unix seconds): it has not left since, nor come anew.
+    /// Whether this place, computed at `now` (Unix seconds), still belongs to `drone`. It does not if the drone has left or arrived again
+    /// since.
     #[must_use]
     pub fn is_of(&self, drone: &Drone, now: f64) -> bool {
         drone.charge_since.unwrap_or(now).total_cmp(&self.since).is_eq()
@@ -92,7 +93,7 @@ impl<'a> Turn<'a> {
         (self.can_wait.cmp(&other.can_wait))
             .then(self.since.total_cmp(&other.since))
             .then_with(|| number(self).cmp(&number(other)))
-            // Names of another kind: whoever looks sees the same order.
+            // Ids that are not `drone-N` are compared as text, so that every reader gets the same order.
             .then_with(|| self.drone.cmp(other.drone))
     }
 }
@@ -104,7 +105,7 @@ pub fn can_wait(drone: &Drone) -> bool {
 }
 
 /// The place of every drone that stands where it was sent to charge, by id, with `slots` per charge point (0: as many as are needed), at
-/// `now` (Unix seconds). Frozen drones hold nobody up: they have none.
+/// `now` (Unix seconds). Frozen drones get no place, so they block no other drone.
 #[must_use]
 pub fn places<'a>(
     drones: impl IntoIterator<Item = &'a Drone>,
@@ -146,7 +147,7 @@ fn nearest(drone: &Drone, zones: &ZonesConfig) -> usize {
 #[must_use]
 pub fn point_of(drone: &Drone, zones: &ZonesConfig) -> Point {
     let zone = zones.zones.get(nearest(drone, zones));
-    // A grid without zones is one charge point to all.
+    // In a grid without zones, all drones share one charge point.
     zone.map_or(zones.bounds.center(), |zone| zone.charge)
 }
 

@@ -19,7 +19,7 @@ use crate::order::NewOrder;
 use crate::priority::Priority;
 use crate::zones::ZonesConfig;
 
-/// Most entries of `history`: when there are more, the oldest after the first go.
+/// Most entries of `history`: beyond that, the oldest entries are dropped, except the first.
 pub const HISTORY_MAX: usize = 32;
 
 /// `reason`: origin or destination lies outside the zones.
@@ -147,7 +147,7 @@ pub struct Delivery {
     /// Which way the drone flies; null while no drone does.
     #[serde(default)]
     pub leg: Option<Leg>,
-    /// When a drone took it, Unix seconds. It stays what it was when a swap gives the order to another one, and goes when the drone is lost.
+    /// When a drone took it, Unix seconds. A swap to another drone keeps this time. Losing the drone before pick-up clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assigned_at: Option<f64>,
     /// How often it was taken back from a drone that flew to its pick-up, for a better one.
@@ -183,7 +183,7 @@ pub struct Delivery {
     /// Why it waits, for people to read; while it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
-    /// The trace that its life is part of, and the last span of that: the value of a W3C `traceparent`.
+    /// The W3C `traceparent` of the delivery's trace, which names its latest span.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traceparent: Option<String>,
     /// The W3C `tracestate` beside it.
@@ -195,7 +195,7 @@ pub struct Delivery {
     /// What happened so far, oldest first, at most [`HISTORY_MAX`] entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<HistoryEntry>,
-    /// Whatever else the record holds: kept.
+    /// Unknown fields, which are preserved.
     #[serde(flatten)]
     pub extra: Map<String, Value>,
 }
@@ -203,7 +203,7 @@ pub struct Delivery {
 /// When an open delivery will be picked up and delivered, and why it waits: a forecast on which nothing depends.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Outlook {
-    /// When it will be picked up, Unix seconds; `None` when nobody knows, or after it.
+    /// When it will be picked up, Unix seconds; `None` if unknown or already picked up.
     pub pickup_at: Option<f64>,
     /// When it will arrive, Unix seconds; `None` when nobody knows.
     pub delivery_at: Option<f64>,
@@ -216,12 +216,12 @@ pub struct Outlook {
 pub struct OpenEntry {
     /// The delivery's id.
     pub id: String,
-    /// When the entry was written, Unix seconds: one without a record is only swept when this is long ago.
+    /// When the entry was written, Unix seconds: an entry without a delivery record is swept only once it is old.
     pub timestamp: f64,
 }
 
-/// A transition that the delivery's present state does not allow. Nothing has changed; for a late or repeated event that is
-/// as it should be.
+/// A transition that the delivery's present state does not allow. Nothing has changed; this is the expected result of a late or repeated
+/// event.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransitionError {
     /// Wrong status for this transition.
@@ -296,7 +296,7 @@ impl Delivery {
         DroneType::for_weight(self.weight)
     }
 
-    /// The same with another outlook, which is no step of its life.
+    /// Replaces the outlook. This is not a transition, and adds no history entry.
     #[must_use]
     pub fn expecting(self, outlook: Outlook) -> Self {
         Self {
@@ -336,7 +336,7 @@ impl Delivery {
             status: DeliveryStatus::Assigned,
             drone_id: Some(drone_id.to_owned()),
             leg: Some(Leg::ToOrigin),
-            // After a swap the first time counts: the order has been provided for since.
+            // A swap keeps the time of the first assignment: the order has been served since then.
             assigned_at: self.assigned_at.or(Some(now)),
             ..self.clone()
         };
@@ -350,7 +350,7 @@ impl Delivery {
     /// [`TransitionError::Status`] unless assigned.
     pub fn first_movement(&self, now: f64) -> Result<Self, TransitionError> {
         self.need("first_movement", "assigned", &[DeliveryStatus::Assigned])?;
-        // A record without a leg (written by an older hand) starts where every delivery starts.
+        // A record from an older writer may lack a leg. It starts with the leg to the origin, like every delivery.
         let leg = Some(self.leg.unwrap_or(Leg::ToOrigin));
         Ok(Self {
             status: DeliveryStatus::InFlight,
@@ -446,8 +446,8 @@ impl Delivery {
         Ok(next.expecting(Outlook::default()).noted(now))
     }
 
-    /// Assigned or in flight to the origin → pending: taken back from its drone, because a better one can come or it has better to do. A swap is
-    /// this and [`Self::assign`].
+    /// Assigned or in flight to the origin → pending: takes the delivery back from its drone, because another drone suits it better or this
+    /// drone has a better order. A swap is this followed by [`Self::assign`].
     ///
     /// # Errors
     /// [`TransitionError::Status`] unless assigned or in flight, [`TransitionError::Leg`] when the parcel is on board.

@@ -1,10 +1,10 @@
 //! A drone: its record, its weight class, and which change of status is allowed when.
 //!
 //! Promises: the JSON shape of the keys [`crate::keys::drone`], with fields this code does not know carried along unchanged;
-//! `status == busy` exactly when `current_delivery` is set, after every transition. The dispatcher owns `status`,
-//! `current_delivery`, `charge_at`, `top_up` and the `feas_…` fields; the simulator owns `pos`, `battery`, `at_charge`, `seen_at`,
-//! `charge_since` and `charge_queue` (the last two end with the charging, whoever ends it). Each writes by CAS from what it read,
-//! changing only its own.
+//! `status == busy` exactly when `current_delivery` is set, after every transition. The dispatcher owns `status`, `current_delivery`,
+//! `charge_at`, `top_up` and the `feas_…` fields; the simulator owns `pos`, `battery`, `at_charge`, `seen_at`, `charge_since` and
+//! `charge_queue` (whichever of them ends the charging clears the last two). Each writes by CAS from what it read, and changes only its own
+//! fields.
 //!
 //! ```text
 //! inactive ⇄ idle ⇄ busy     idle → charging → idle     idle, charging → retiring → inactive     charging to top up → busy
@@ -22,7 +22,7 @@ use crate::zones::ZonesConfig;
 /// Most delivery ids that `feas_miss_set` remembers; the oldest go first.
 pub const FEAS_MISS_SET_MAX: usize = 64;
 
-/// A drone whose record has nothing new for this long, in seconds, gets a fresh `seen_at` from who flies it.
+/// The simulator or autopilot refreshes `seen_at` when a drone's record has not changed for this many seconds.
 pub const HEARTBEAT_SEC: f64 = 10.0;
 
 /// What a drone is doing.
@@ -108,16 +108,17 @@ pub struct Drone {
     /// The charge point a charging drone must go to, when it is not simply the nearest: see [`Drone::charge_target`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub charge_at: Option<Point>,
-    /// While charging: it only uses the time until an order needs it, and may be given one at any moment.
+    /// Whether it charges only to use idle time. Such a drone may be given an order at any moment.
     #[serde(default, skip_serializing_if = "is_false")]
     pub top_up: bool,
     /// When it came to the charge point at which it charges or waits for a slot, Unix seconds: see [`crate::chargers`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub charge_since: Option<f64>,
-    /// There, 0 while it has a slot (or is full and needs none), else its place in the queue, from 1.
+    /// At the charge point: 0 while it has a slot (or is full and needs none), else its place in the queue, from 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub charge_queue: Option<u32>,
-    /// When who flies it last wrote the record, Unix seconds of its clock: a sign of life, to be compared with itself only.
+    /// When the simulator or autopilot last wrote the record, in Unix seconds of the writer's clock. It is a heartbeat: compare it only
+    /// with its earlier values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen_at: Option<f64>,
     /// Whatever else the record holds: kept, so that merging never loses a foreign field.
@@ -159,7 +160,7 @@ pub enum DroneError {
         /// The delivery that was meant.
         expected: String,
     },
-    /// It has been heard of since it was judged.
+    /// The drone has reported since it was found to be silent.
     #[error("drone {id}: is not silent any more")]
     NotSilent {
         /// Which drone.
@@ -182,8 +183,8 @@ pub enum DroneError {
 }
 
 impl Drone {
-    /// Drone number `number` (1, 2, …) of a new fleet: classes go round light, medium, heavy; places go round the charge
-    /// points; idle and full. The dispatcher's fleet sizing retires what is too many.
+    /// Drone number `number` (1, 2, …) of a new fleet: idle and fully charged. Classes and charge points are assigned round-robin. The
+    /// dispatcher's fleet sizing retires surplus drones.
     #[must_use]
     pub fn new(number: u32, zones: &ZonesConfig) -> Self {
         let index = number.saturating_sub(1) as usize;
@@ -316,7 +317,7 @@ impl Drone {
         self.status == DroneStatus::Charging && self.top_up
     }
 
-    /// idle, or charging to top up → busy with `delivery_id`; what it was infeasible for is forgotten.
+    /// idle, or charging to top up → busy with `delivery_id`. Clears the list of infeasible orders.
     ///
     /// # Errors
     /// [`DroneError::Status`] from any other status.
@@ -390,7 +391,7 @@ impl Drone {
         })
     }
 
-    /// charging → idle, once full; what it was infeasible for is forgotten.
+    /// charging → idle, once full. Clears the list of infeasible orders.
     ///
     /// # Errors
     /// [`DroneError::Status`] unless charging, [`DroneError::NotCharged`] when not yet full at its charge point.
@@ -698,7 +699,7 @@ mod tests {
         assert!(lost.is_consistent() && !lost.status.is_active());
         assert!(lost.take("d2").is_err() && lost.wake().is_err() && lost.resume("d1").is_err());
         assert_eq!(lost.found().unwrap().status, DroneStatus::Idle);
-        // Anything that who flies it writes is a sign of life; a change of status is none.
+        // Any write by the simulator or autopilot is a sign of life; a change of status is not.
         let beat = Drone {
             seen_at: Some(5.0),
             ..busy.clone()

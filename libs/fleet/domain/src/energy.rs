@@ -22,8 +22,8 @@ pub struct EnergyModel {
     pub safety_margin_pct: f64,
 }
 
-/// Kilometres of the mission `pos` → `origin` → `destination` → charge point nearest to `destination`.
-/// All legs go round no-fly zones ([`ZonesConfig::way_km`]). A grid without zones has no way home; the last leg then counts nothing.
+/// Kilometres of the mission `pos` → `origin` → `destination` → charge point nearest to `destination`. All legs go round no-fly zones
+/// ([`ZonesConfig::way_km`]). A grid without zones has no charge point; the last leg then counts as 0.
 #[must_use]
 pub fn mission_km(pos: Point, origin: Point, destination: Point, zones: &ZonesConfig) -> f64 {
     zones.way_km(pos, origin) + loaded_and_home_km(origin, destination, zones)

@@ -12,8 +12,8 @@ pub const EARTH_RADIUS_KM: f64 = 6371.0;
 /// Half the side, in degrees, of the square around a charge point inside which a drone counts as being there.
 pub const AT_CHARGE_DEG: f64 = 0.0005;
 
-/// The longitude `lon` as it is seen from `near`, the short way round the globe: at 179°, -179° is 181°. Both are within a turn; with 0 the
-/// result is within ±180°.
+/// Shifts `lon` by 360° if that brings it closer to `near`: near 179°, -179° becomes 181°. The two must be at most a full turn apart. With
+/// `near` = 0 the result is within ±180°.
 #[must_use]
 pub fn lon_near(lon: f64, near: f64) -> f64 {
     let east = lon - near;

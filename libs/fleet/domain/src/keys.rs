@@ -35,7 +35,7 @@ pub const DRONE_PREFIX: &str = "drone:";
 /// Prefix of the lists of who has a slot at a charge point, when several processes fly the fleet.
 pub const CHARGER_PREFIX: &str = "charger:";
 
-/// Prefix of what is remembered per idempotency key.
+/// Prefix of the idempotency records.
 pub const IDEM_PREFIX: &str = "idem:";
 
 /// Default of `DELIVERY_REQ_QUEUE`: gateway → dispatcher, work queue.

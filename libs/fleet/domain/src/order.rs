@@ -12,7 +12,7 @@ use crate::geo::{Bounds, Point};
 use crate::no_fly::NoFly;
 use crate::priority::Priority;
 
-/// Earliest and latest `deadline`, Unix seconds: what lies outside is no time in seconds (but in milliseconds, say).
+/// Earliest and latest `deadline`, Unix seconds: a value outside this range is probably in another unit, such as milliseconds.
 pub const DEADLINE_RANGE_SEC: std::ops::RangeInclusive<f64> = 1e9..=1e11;
 
 /// Longest `reference`, bytes. A longer one, or one that is no text, is ignored like any field that is not known.

@@ -22,7 +22,7 @@ pub enum Priority {
     Critical,
 }
 
-/// Something that is no priority.
+/// A value that is not a valid priority.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("got {0}; expected low, normal, high, critical or a whole number in [0, 9]")]
 pub struct NoPriority(String);
@@ -71,7 +71,7 @@ impl TryFrom<Value> for Priority {
     }
 }
 
-/// A whole number in JSON is one however it is written: `6.0` is 6.
+/// The value of a whole JSON number, however it is written: `6.0` is 6.
 fn whole(number: &Number) -> Option<u64> {
     number.as_u64().or_else(|| {
         let value = number.as_f64()?;

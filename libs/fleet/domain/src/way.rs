@@ -2,7 +2,7 @@
 
 use crate::geo::Point;
 
-/// The way from one place to another. Its pieces are flown as [`Point::move_towards`] has it.
+/// The way from one place to another. Each piece is flown with [`Point::move_towards`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Way {
     from: Point,
@@ -12,7 +12,7 @@ pub struct Way {
 }
 
 impl Way {
-    /// The straight way. Costs nothing but the distance.
+    /// The straight way. It allocates nothing and computes only the distance.
     #[must_use]
     pub fn straight(from: Point, to: Point) -> Self {
         Self::through(from, Vec::new(), to)
@@ -50,14 +50,14 @@ impl Way {
         starts.zip(ends)
     }
 
-    /// Where one is after at most `step_km` of it, and how many km that were. Never beyond the end, which is met exactly; a step that is not
-    /// positive goes nowhere.
+    /// The position after flying at most `step_km` of the way, and the km flown. A long enough step stops exactly at the end. A step that
+    /// is not positive does not move.
     #[must_use]
     pub fn after(&self, step_km: f64) -> (Point, f64) {
         let (mut left_km, mut flown_km) = (step_km, 0.0);
         for (from, to) in self.pieces() {
             let piece_km = from.distance_km(to);
-            // A step that is no number ends here too.
+            // A NaN step also returns here, without moving.
             if left_km.is_nan() || piece_km > left_km {
                 let at = from.move_towards(to, left_km);
                 return (at, flown_km + from.distance_km(at));

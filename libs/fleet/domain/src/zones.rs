@@ -240,7 +240,7 @@ impl ZonesConfig {
         self.check_chargers()
     }
 
-    /// Whether drones can be where they charge, and come from there in any direction.
+    /// Checks that no no-fly zone reaches a charge point, so that drones can stand there and leave in any direction.
     fn check_chargers(&self) -> Result<(), ZonesError> {
         for zone in &self.zones {
             if let Some(no_fly) = self.no_fly.zone_near_charge(zone.charge) {

@@ -65,7 +65,7 @@ proptest! {
         prop_assert_eq!(solver.export(), twin.export());
         if let Err(stopped) = first {
             prop_assert!(stopped.work >= limit);
-            // What is matched is matched for good reasons: the proof lacks nothing but unmatched ones.
+            // After a stop, every matched edge is still tight: cost + price equals the row's value.
             let (exported, part) = solver.export();
             for (row, column) in part.column_of.clone().into_iter().enumerate() {
                 let offers = exported.rows[row].candidates.iter().filter(|candidate| Some(candidate.0) == column);

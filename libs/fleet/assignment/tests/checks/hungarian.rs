@@ -14,7 +14,7 @@ pub(crate) fn least_cost(instance: &Instance) -> i64 {
         }
         costs[number + 1][instance.columns + number + 1] = row.unserved;
     }
-    // From 1; column 0 is where the row that comes in stands.
+    // Indices start at 1. Column 0 is a dummy that holds the row being inserted.
     let (mut of_row, mut of_column) = (vec![0; rows + 1], vec![0; columns + 1]);
     let (mut row_at, mut way) = (vec![0; columns + 1], vec![0; columns + 1]);
     for row in 1..=rows {

@@ -25,7 +25,7 @@ proptest! {
         };
         let summary = solver.solve_with_pricing(u64::MAX, tell).unwrap();
         prop_assert_eq!(summary.cost, least);
-        // The duals found from few prove it for all.
+        // The duals found from a few candidates prove optimality over all pairs.
         let (_, solution) = solver.export();
         prop_assert_eq!(solution.verify(&all), Ok(()));
     }
@@ -89,7 +89,7 @@ fn limits_and_mistakes_come_through() {
 proptest! {
     #[test]
     fn prices_are_what_one_more_column_saves(kind in costs(), seed in any::<u64>()) {
-        // Weak duality: without a column the cost rises by at most its price... and a twin of it saves at most as much.
+        // Weak duality: a copy of a column saves at most that column's price.
         let instance = problem(kind, 12, 8, 0.5, seed);
         let (mut solver, rows, columns) = told(&instance);
         let before = solver.solve().cost;

@@ -96,7 +96,7 @@ pub(crate) fn problems(rows: usize, columns: usize) -> impl Strategy<Value = Ins
         .prop_map(|(kind, rows, columns, fill, seed)| problem(kind, rows, columns, fill, seed))
 }
 
-/// A solver with the problem told, and the ids of rows and columns.
+/// A solver loaded with the problem, and the ids of rows and columns.
 pub(crate) fn told(instance: &Instance) -> (Solver, Vec<RowId>, Vec<ColumnId>) {
     let mut solver = Solver::new();
     let columns: Vec<ColumnId> = (0..instance.columns)

@@ -12,7 +12,7 @@
 use crate::geometry::Point;
 use crate::snapshot::Demand;
 
-/// Distances in Weiszfeld's step are at least this: it divides by them. A part of what matters to a drone.
+/// Lower bound on the distances in Weiszfeld's step, which divides by them. It is small compared with a typical flight.
 const NEAR_KM: f64 = 0.2;
 
 /// A drone that covers demand.
@@ -20,7 +20,7 @@ const NEAR_KM: f64 = 0.2;
 pub struct Guard {
     /// Where it waits, or will be.
     pub at: Point,
-    /// What is added to every distance from it: the flight that the time until it is ready would be worth.
+    /// Added to every distance from this drone: a penalty for the time until it is ready, expressed as km of flight.
     pub delay_km: f64,
     /// Whether it can be sent elsewhere.
     pub is_movable: bool,
@@ -35,7 +35,7 @@ fn nearest(guards: &[Guard], point: Point) -> Option<(usize, f64)> {
         .min_by(|a, b| a.1.total_cmp(&b.1))
 }
 
-/// Mean reach of the demand, in km: what [`relax`] makes smaller. Nothing without guards or demand.
+/// Mean reach of the demand, in km: the quantity that [`relax`] reduces. `None` without guards or demand.
 #[must_use]
 pub fn mean_reach_km(guards: &[Guard], demand: &Demand) -> Option<f64> {
     let mut sum = 0.0;

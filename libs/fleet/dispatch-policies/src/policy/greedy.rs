@@ -1,7 +1,7 @@
 //! `greedy`: oldest order first; each gets the drone that suits it best.
 //!
-//! Drones are compared by [`Score`], and [`take_best`] makes the choice. The dispatcher decides by the same two with `POLICY=greedy`, from its own
-//! records; [`Greedy`] decides by them from a [`Snapshot`].
+//! Drones are compared by [`Score`], and [`take_best`] makes the choice. With `POLICY=greedy` the dispatcher applies both to its own
+//! records. [`Greedy`] applies them to a [`Snapshot`].
 
 use std::cmp::Ordering;
 
@@ -42,8 +42,8 @@ impl Score {
     }
 }
 
-/// Takes the drone with the best score out of `idle`; of equals the first. `score` is asked once for each drone, and has nothing for one that must
-/// not take the order.
+/// Removes the drone with the best score from `idle`; the first one wins a tie. `score` is called once per drone, and returns `None` for a
+/// drone that must not take the order.
 pub fn take_best<D>(idle: &mut Vec<D>, mut score: impl FnMut(&D) -> Option<Score>) -> Option<D> {
     let scores = (idle.iter().enumerate()).filter_map(|(place, drone)| Some((place, score(drone)?)));
     let (place, _) = scores.min_by(|a, b| a.1.best_first(&b.1))?;

@@ -9,7 +9,8 @@
 //!
 //! - *Look-ahead*: a drone that delivers next door in two minutes is better than an idle one ten minutes away. An order matched with a drone that is not
 //!   ready waits, and the next plan may decide otherwise.
-//! - *Swaps*: orders may change drones until the pick-up. The gain that a swap must bring keeps drones from turning around for seconds.
+//! - *Swaps*: orders may change drones until the pick-up. A swap must bring a minimum gain, so that drones do not turn around to save a few
+//!   seconds.
 //! - U is so large that as many orders as possible are matched. Costs decide which of them wait.
 //!
 //! Repeated matching of all idle drones with all waiting orders is the policy MYOPT of J. Yang, P. Jaillet, H. Mahmassani, *Real-time multivehicle truckload
@@ -19,7 +20,7 @@ use assignment::{COST_MAX, ColumnId, Grid, RowId, Solver, Stopped};
 
 use crate::snapshot::{Drone, Heading, Plan, Policy, Snapshot};
 
-/// Most drones that are all candidates of every order; above, each order lists its nearest ones.
+/// With up to this many drones, every drone is a candidate for every order. With more, each order lists only its nearest drones.
 const DENSE_MAX: usize = 256;
 
 /// With no-fly zones the nearest drone by the straight line need not be the nearest by the way. So this many more drones are looked at once an order has
@@ -33,10 +34,10 @@ pub struct MatchingSettings {
     pub look_ahead_min: f64,
     /// Minutes that a swap must save.
     pub swap_gain_min: f64,
-    /// Drones listed per order in fleets of more than 256: so many of the nearest that are ready, and so many of those
-    /// that will be, by the way to the pick-up.
+    /// Candidates per order in fleets of more than 256 drones. An order lists this many ready drones and this many busy ones, those with
+    /// the shortest route to the pick-up.
     pub candidates: usize,
-    /// What an order costs that nobody takes, in minutes: more than any cost that should be accepted to serve it.
+    /// The cost of leaving an order unserved, in minutes. It should exceed any acceptable cost of serving the order.
     pub unserved_min: f64,
 }
 
@@ -62,7 +63,7 @@ impl Policy for Matching {
     fn plan(&self, snapshot: &Snapshot<'_>) -> Plan {
         match least_cost(snapshot, &self.settings, u64::MAX, |_, _| 0.0, |_| 0.0) {
             Ok(pairs) => plan_of(snapshot, pairs),
-            // Nobody counts to 2^64 edges.
+            // A limit of `u64::MAX` is never reached.
             Err(stopped) => unreachable!("{stopped}"),
         }
     }
@@ -78,7 +79,7 @@ pub(super) fn milliseconds(minutes: f64) -> i64 {
     rounded.clamp(-COST_MAX, COST_MAX)
 }
 
-/// A drone that an order may have, by its place in the list of those taking part.
+/// A candidate drone for an order. `place` is its index among the drones that take part in the matching.
 #[derive(Debug, Clone, Copy)]
 struct Candidate {
     place: usize,
@@ -88,7 +89,7 @@ struct Candidate {
     minutes: f64,
 }
 
-/// The drone at `place` as a candidate for an order, if the pair may be.
+/// The drone at `place` as a candidate for an order, if the pair is allowed.
 fn candidate(
     snapshot: &Snapshot<'_>,
     order: usize,
@@ -121,7 +122,7 @@ pub(super) fn plan_of(snapshot: &Snapshot<'_>, pairs: Vec<(usize, usize)>) -> Pl
     }
 }
 
-/// The pairs (order, drone) of least total cost. `terms` are added to a pair's cost, `patience` to what an order costs that nobody takes.
+/// The pairs (order, drone) of least total cost. `terms` are added to a pair's cost, `patience` to the cost of leaving an order unserved.
 ///
 /// # Errors
 /// [`Stopped`] after about `limit` candidates listed and edges scanned.
@@ -176,7 +177,7 @@ pub(super) fn least_cost(
 
 /// Which drones an order's row lists.
 struct Nearest {
-    /// Ready drones and others: where they are, and their places in the list of those taking part. Nothing for small fleets.
+    /// One grid of the ready drones and one of the busy drones, each with their indices among those taking part. `None` for small fleets.
     grids: Option<[(Grid, Vec<usize>); 2]>,
     /// Per order, the place of the drone that is on its way to it.
     coming: Vec<Option<usize>>,
@@ -205,7 +206,7 @@ impl Nearest {
             Grid::new(&points).ok().map(|grid| (grid, places))
         };
         let is_small = taking.len() <= DENSE_MAX;
-        // Coordinates that no grid takes (not finite) leave all drones to every order, as in a small fleet.
+        // If a grid rejects a coordinate (not finite), every drone is a candidate for every order, as in a small fleet.
         let grids = (!is_small).then(|| Some([grid(true)?, grid(false)?])).flatten();
         Self {
             grids,
@@ -215,7 +216,7 @@ impl Nearest {
         }
     }
 
-    /// Puts an order's candidates into `listed`, which `one` makes of places. Gives how many were looked at.
+    /// Fills `listed` with an order's candidates. `one` turns a drone's index into a candidate. Returns the number of drones examined.
     fn list(
         &self,
         snapshot: &Snapshot<'_>,
@@ -243,8 +244,8 @@ impl Nearest {
     }
 }
 
-/// Adds the `count` candidates with the shortest ways to `listed`, of those that come with their straight distances, the nearest first. Gives how
-/// many were looked at.
+/// Adds the `count` candidates with the shortest routes to `listed`. `fit` yields candidates with their straight distances, nearest first.
+/// Returns the number of candidates examined.
 fn nearest_by_way(fit: impl Iterator<Item = (f64, Candidate)>, count: usize, listed: &mut Vec<Candidate>) -> usize {
     let mut near: Vec<(f64, Candidate)> = Vec::with_capacity(count);
     let mut looked_at = 0;
@@ -256,7 +257,7 @@ fn nearest_by_way(fit: impl Iterator<Item = (f64, Candidate)>, count: usize, lis
             near.truncate(count - 1);
             near.insert(place, (km, candidate));
         }
-        // A drone that is farther by the straight line is no nearer by the way.
+        // A route is never shorter than the straight line, so no later drone can beat the listed ones.
         let is_full = near.len() == count && near.last().is_none_or(|(last_km, _)| *last_km <= straight_km);
         if is_full || looked_at >= count + DETOURS_MAX {
             break;

@@ -21,13 +21,14 @@ use crate::snapshot::{Heading, Plan, Policy, Snapshot};
 pub struct OptimalSettings {
     /// Settings of the matching.
     pub matching: MatchingSettings,
-    /// Rounds of [`relax`] per plan. 0: nobody moves without an order.
+    /// Rounds of [`relax`] per plan. With 0, drones without an order stay where they are.
     pub coverage_rounds: usize,
-    /// Drones that are ready within so many minutes cover too.
+    /// Busy drones that will be ready within this many minutes also count as covering demand.
     pub cover_ahead_min: f64,
-    /// Which part of the time until it is ready counts against such a drone: orders come later, too.
+    /// The share of a busy drone's time until it is ready that is added to its flight time when it covers demand. It is only a share
+    /// because future orders do not arrive at once either.
     pub cover_delay: f64,
-    /// A drone is sent elsewhere only if it is farther than that from there: no flights for metres.
+    /// A drone moves to a new waiting place only if that is farther away than this, which avoids very short flights.
     pub move_min_km: f64,
     /// Weight of the flight from an order's destination to the next open origin.
     pub onward: f64,
@@ -37,9 +38,9 @@ pub struct OptimalSettings {
     pub aside: f64,
     /// That flight counts as at most so many minutes.
     pub aside_max_min: f64,
-    /// Minutes by which an order may be farther per minute that it waited.
+    /// Cost of leaving an order unserved, in minutes per minute that it has waited.
     pub ageing: f64,
-    /// Open orders per drone above which loaded legs count.
+    /// Number of open orders per drone above which the loaded leg counts as cost.
     pub backlog_per_drone: f64,
     /// Share of the loaded leg's minutes that counts then.
     pub loaded_share: f64,
@@ -78,15 +79,16 @@ impl Policy for Optimal {
     fn plan(&self, snapshot: &Snapshot<'_>) -> Plan {
         match self.plan_within(snapshot, u64::MAX) {
             Ok(plan) => plan,
-            // Nobody counts to 2^64 edges.
+            // A limit of `u64::MAX` is never reached.
             Err(stopped) => unreachable!("{stopped}"),
         }
     }
 }
 
 impl Optimal {
-    /// The plan, unless it takes more than about `limit` candidates listed and edges scanned (some nanoseconds each, and what
-    /// [`Pairs::extra_min`](crate::Pairs::extra_min) takes): a deadline that does not make the plan depend on how busy the machine is.
+    /// Computes the plan, but stops after about `limit` units of work. A unit is one candidate listed or one edge scanned, and takes a few
+    /// nanoseconds plus the time of [`Pairs::extra_min`](crate::Pairs::extra_min). Unlike a timeout, this limit keeps the plan independent
+    /// of the machine's load.
     ///
     /// # Errors
     /// [`Stopped`] at the limit.
@@ -122,9 +124,9 @@ impl Optimal {
     }
 }
 
-/// For each point of `from` the distance to the nearest of `to`, the one with the same index left out; infinite without one.
+/// For each point of `from`, the distance to the nearest point of `to` with a different index. Infinite if there is none.
 fn nearest_other_km(from: &[(f64, f64)], to: &[(f64, f64)]) -> Vec<f64> {
-    // Coordinates that no grid takes: then nothing is near to anything, and the term is the same for all.
+    // If the grid rejects a coordinate, an empty grid is used. All distances are then infinite, so the term is the same for all orders.
     let grid = Grid::new(to).unwrap_or_default();
     (from.iter().enumerate())
         .map(|(index, &(x, y))| {
@@ -143,7 +145,7 @@ impl Optimal {
         if is_backlog { self.settings.loaded_share } else { 0.0 }
     }
 
-    /// Where the drones wait that `plan` leaves without an order.
+    /// Waiting places for the drones that `plan` leaves without an order.
     fn moves(&self, snapshot: &Snapshot<'_>, plan: &Plan) -> Vec<(usize, crate::geometry::Point)> {
         let settings = &self.settings;
         if settings.coverage_rounds == 0 || snapshot.demand.points.is_empty() {

@@ -2,7 +2,7 @@
 
 use super::{Instance, Solution};
 
-/// Sums of decimal numbers may be off by that.
+/// Tolerance for rounding errors in sums of floats.
 const EPSILON: f64 = 1e-6;
 
 /// What a solution costs.
@@ -104,8 +104,8 @@ impl Instance {
                 .sum::<f64>()
     }
 
-    /// All faults of `solution`, and what it costs all the same. Allowed if there are none. Vehicles leave the depot when it opens, and wait where
-    /// they are early.
+    /// The cost of `solution` and all its faults. The solution is valid if there are no faults. Vehicles leave the depot when it opens, and
+    /// wait where they are early.
     #[must_use]
     pub fn check(&self, solution: &Solution) -> (Cost, Vec<Fault>) {
         let mut faults = Vec::new();

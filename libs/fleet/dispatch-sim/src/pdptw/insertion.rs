@@ -69,8 +69,8 @@ impl Instance {
     }
 }
 
-/// A solution in which every request is served that can be served at all, by as many vehicles as it takes: [`Instance::check`] tells whether these are too
-/// many. `tell` learns how many requests are on a route.
+/// A solution in which every request is served that can be served at all, by as many vehicles as it takes: [`Instance::check`] tells
+/// whether these are too many. `tell` reports progress: the number of requests handled so far.
 #[must_use]
 pub fn insert(instance: &Instance, mut tell: impl FnMut(usize)) -> Solution {
     let mut left: Vec<usize> = instance.pickups().collect();
@@ -95,7 +95,7 @@ pub fn insert(instance: &Instance, mut tell: impl FnMut(usize)) -> Solution {
                 .iter()
                 .position(|place| place.is_some_and(|place| place.more <= least));
             let Some((route, place)) = cheapest.and_then(|route| Some((route, row[route]?))) else {
-                // `least` is one of the row's.
+                // Not reached: `least` is the cost of one of the places in `row`.
                 continue;
             };
             routes[route] = place.apply(&routes[route], pickup, instance.tasks[pickup].partner);

@@ -121,7 +121,7 @@ impl Line<'_> {
     }
 }
 
-/// Lines with something in them. The first tells what is between numbers.
+/// The non-empty lines. The first one determines the separator.
 fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     let is_between: fn(char) -> bool = if first.contains(';') {
@@ -306,7 +306,7 @@ pub struct Solution {
 }
 
 impl Solution {
-    /// Reads a published solution: `Route N : task task …` per line; other lines say who found it, and are passed over.
+    /// Reads a published solution: `Route N : task task …` per line; other lines, such as the authors, are skipped.
     ///
     /// # Errors
     /// Names the first line that does not fit, or that there is no route at all.

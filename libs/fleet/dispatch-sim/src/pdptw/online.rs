@@ -24,7 +24,7 @@ const UNITS_PER_KM: f64 = 100.0;
 pub struct Online {
     /// The requests by the time they become known.
     pub orders: Vec<Order>,
-    /// What happens at their doors.
+    /// The service times of each order, and when its delivery window opens.
     pub doors: Vec<Doors>,
     /// Task number of each one's pick-up.
     pub pickups: Vec<usize>,
@@ -79,8 +79,8 @@ impl Online {
 }
 
 impl Instance {
-    /// Orders of our world as an instance, for other solvers. Its unit of distance is 10 m, its unit of time what a drone flies that in, so that
-    /// all numbers are whole and the speed is 1. Every vehicle starts at `depot`.
+    /// Orders of our world as an instance, for other solvers. Its unit of distance is 10 m, and its unit of time is the time that a drone
+    /// needs for 10 m, so that all numbers are whole and the speed is 1. Every vehicle starts at `depot`.
     #[must_use]
     pub fn of_orders(orders: &[Order], drones: usize, km_per_min: f64, depot: Point) -> Self {
         let place = |point: Point| Point::new((point.x * UNITS_PER_KM).round(), (point.y * UNITS_PER_KM).round());

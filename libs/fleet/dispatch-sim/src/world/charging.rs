@@ -22,11 +22,11 @@ pub(super) const START_PCT: f64 = 100.0;
 pub(super) struct Stay {
     pub(super) charger: usize,
     pub(super) target_pct: f64,
-    /// The order for whose sake.
+    /// The order that the drone charges for, if it is a helper.
     order: Option<usize>,
 }
 
-/// The chargers, and what became of those who came.
+/// The state of the chargers, and statistics of the drones that used them.
 #[derive(Debug)]
 pub(super) struct ChargerQueues {
     /// Per charger: how many charge, and who waits since when.
@@ -160,7 +160,7 @@ impl World<'_> {
         }
     }
 
-    /// Changes the tasks of those that have to charge.
+    /// Overrides the planned tasks of drones that have to charge.
     pub(super) fn send_to_charge(&self, energy: &Energy, plan: &Plan, snapshot: &Snapshot<'_>, tasks: &mut [Task]) {
         for (drone, task) in tasks.iter_mut().enumerate() {
             if !self.drones[drone].task.is_open() || matches!(task, Task::FliesToPickup(_)) {
@@ -227,7 +227,7 @@ impl World<'_> {
                 .full_pct
                 .max(energy.needed_pct(self.settings.ways, at, wanted))
                 .min(START_PCT);
-            // This drone has all the battery there that it can get, and it is not enough.
+            // Skip a drone that is already at the charger with the target level: charging gains it nothing.
             let km = self.settings.ways.km(here, at);
             let there_pct = battery_pct - km * energy.per_km_pct;
             let gains = km > 0.0 || there_pct < target_pct;

@@ -48,7 +48,7 @@ struct DroneState {
     version: u64,
 }
 
-/// Order of events at the same minute: the drone's number, then the task's.
+/// The end of a drone's task. Simultaneous events are ordered by drone, then by task version.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Event {
     at_min: f64,
@@ -102,7 +102,7 @@ pub fn run(
     run_watched(policy, orders, starts, settings, |_| {})
 }
 
-/// As [`run`], and tells after each delivery how many there were.
+/// As [`run`], and calls `on_delivered` after each delivery with the number delivered so far.
 ///
 /// # Errors
 /// As [`run`].
@@ -197,7 +197,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// When the next event is that still counts.
+    /// The time of the next event. Drops events of superseded tasks.
     fn next_event(&mut self) -> Option<f64> {
         while let Some(Reverse(event)) = self.events.peek() {
             if self.drones[event.drone].version == event.version {
@@ -213,7 +213,7 @@ impl<'a> World<'a> {
         self.open.push(order);
     }
 
-    /// The first event happens. Whether anybody should think about it.
+    /// Applies the earliest event. Returns whether the policy should plan again.
     fn happen(&mut self) -> bool {
         let Some(Reverse(event)) = self.events.pop() else {
             return false;
@@ -226,7 +226,7 @@ impl<'a> World<'a> {
                 false
             }
             Task::FliesToPickup(order) => {
-                // Turning first: the way is then counted as flown empty.
+                // `turn` counts the leg that ends here as flown empty.
                 self.turn(drone, Task::Delivers(order));
                 self.open.retain(|&other| other != order);
                 let trip = &mut self.trips[order];
@@ -284,10 +284,10 @@ impl<'a> World<'a> {
         }
     }
 
-    /// From here and now on the drone does something else.
+    /// Ends the drone's current task and starts `task` from its present position.
     fn turn(&mut self, drone: usize, task: Task) {
         let state = self.drones[drone];
-        // An event is when the goal is reached: then the drone is there, whatever rounding says.
+        // If the task is due, the drone is exactly at its goal. This avoids rounding errors in `position`.
         let here = match self.goal(state.task) {
             Some(goal) if state.until_min <= self.now_min => goal,
             _ => self.position(drone),

@@ -10,7 +10,7 @@ use dispatch_policies::snapshot::{AllFit, BadPlan, Demand, Pairs};
 pub struct Settings<'a> {
     /// Speed of all drones, unless [`Settings::classes`] has theirs.
     pub km_per_min: f64,
-    /// Time between decisions: 0 decides at every event, anything else at the first multiple after one.
+    /// Time between decisions. With 0 the policy decides at every event; otherwise at the next multiple of this time after an event.
     pub decision_every_min: f64,
     /// Which drone may take which order.
     pub pairs: &'a dyn Pairs,
@@ -22,7 +22,7 @@ pub struct Settings<'a> {
     pub classes: Option<&'a Classes>,
     /// Batteries and chargers, if batteries run down. All are full in the beginning.
     pub energy: Option<&'a Energy>,
-    /// What happens at each order's doors, by index; nothing for orders beyond its end.
+    /// Service times of each order, by index. Orders beyond the end of the slice have none.
     pub doors: &'a [Doors],
 }
 
@@ -56,7 +56,7 @@ impl<'a> From<&Settings<'a>> for Conditions<'a> {
 /// Why a world could not be run to its end.
 #[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]
 pub enum Failure {
-    /// The policy answered what cannot be done.
+    /// The policy returned an invalid plan.
     #[error("the plan at minute {at_min} cannot be carried out: {why}")]
     BadPlan {
         /// When.

@@ -72,7 +72,7 @@ fn few(drones: usize, utilisation: f64, orders: usize) -> Reference {
     }
 }
 
-/// Nobody falls from the sky, with any policy, slots enough or few, light load or heavy; and every order arrives all the same.
+/// No battery runs out and every order arrives, with any policy, number of slots and load.
 #[test]
 fn batteries_never_run_out_in_the_air() {
     for (slots, per_km_pct, utilisation) in [(4, 2.0, 0.5), (1, 2.0, 0.6), (2, 1.2, 0.9), (1, 2.0, 2.0)] {
@@ -107,8 +107,8 @@ fn few_slots_make_drones_wait_for_them() {
     assert!(many.waits.max <= 0.0);
 }
 
-/// By hand: 100 % and 2 % per km. 4 km to the first order and 26 with it leave 40; the charger is 1 km on. The second order needs
-/// 1 + 20 + 5 km and 5 %, so the drone charges first: 26 - 1 km at the charger it has 38 %, and 57 % at 5 % a minute take 11.4 minutes.
+/// By hand: 100 % and 2 % per km. 4 km to the first order and 26 with it leave 40; the charger is 1 km on. The second order needs 1 + 20 +
+/// 5 km and 5 %, so the drone charges first. It reaches the charger with 38 %, and charging 57 % at 5 % a minute takes 11.4 minutes.
 #[test]
 fn an_order_that_nobody_has_battery_for_gets_a_helper() {
     let energy = Energy {
@@ -188,7 +188,7 @@ fn heavy_parcels_need_heavy_drones() {
             assert_eq!(lifted > 0, heavier_may, "{name}: {lifted}");
         }
     }
-    // Sharing is worth it.
+    // Letting heavier drones carry lighter parcels lowers the mean delivery time.
     let mean = |heavier_may| {
         let classes = classes(18, 900, heavier_may);
         with_classes(&Optimal::default(), &reference, &classes)

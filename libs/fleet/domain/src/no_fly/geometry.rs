@@ -79,7 +79,7 @@ impl Xy {
 pub(super) fn nearest_on(a: Xy, b: Xy, p: Xy) -> Xy {
     let along = b - a;
     let share = (p - a).dot(along) / along.dot(along);
-    // A segment of no length has no share, and one end as good as the other.
+    // A segment of zero length gives NaN. Both its ends are the same point.
     if share.is_nan() {
         a
     } else {
@@ -193,7 +193,7 @@ impl Polygon {
         if length <= EPS_KM {
             return self.contains(a);
         }
-        // The box round it on one side of the way: so is all that is in there.
+        // If the bounding box lies on one side of the way, so does the polygon.
         let (middle, half) = ((self.low + self.high) * 0.5, (self.high - self.low) * 0.5);
         let reach = along.x.abs() * half.y + along.y.abs() * half.x;
         if along.cross(middle - a).abs() - reach >= -EPS_KM * length {
@@ -206,14 +206,15 @@ impl Polygon {
             *side_km = along.cross(*corner - a) / length;
             (least, most) = (least.min(*side_km), most.max(*side_km));
         }
-        // All of it on one side, or grazed.
+        // All corners are on one side of the way, or touch it.
         if least >= -EPS_KM || most <= EPS_KM {
             return false;
         }
         self.goes_inside((a, along), sides)
     }
 
-    /// Whether the way from `a` over `along`, of which the corners are `sides` km to the left, goes through the inside.
+    /// Whether the segment from `a` to `a + along` passes through the interior. `sides` holds each corner's signed distance to the left of
+    /// it, in km.
     fn goes_inside(&self, (a, along): (Xy, Xy), sides: &[f64]) -> bool {
         // Where the way meets the edge it may change between in and out; between two such places it does not. An edge is met once, or at both ends.
         let mut cuts = [0.0; 2 + 2 * VERTICES_MAX];

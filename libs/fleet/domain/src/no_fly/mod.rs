@@ -77,7 +77,7 @@ pub enum NoFlyError {
     /// More than [`CORNERS_MAX`] vertices in all.
     #[error("no_fly has {0} vertices in all; expected at most {CORNERS_MAX}")]
     Corners(usize),
-    /// A vertex that is no place.
+    /// A vertex whose latitude or longitude is out of range.
     #[error(
         "no_fly[{zone}].vertices[{vertex}] is lat {}, lon {}; expected a latitude in [-90, 90] and a longitude in [-180, 180]",
         at.lat, at.lon
@@ -136,7 +136,7 @@ pub enum NoFlyError {
         /// What was given.
         at: Point,
     },
-    /// A zone where nobody flies anyway.
+    /// A zone entirely outside the served area.
     #[error(
         "no_fly[{zone}] lies outside the served area; expected corners lat,lon, the latitude first, of a zone that reaches into latitudes {} to {} \
          and longitudes {} to {}",
@@ -148,7 +148,7 @@ pub enum NoFlyError {
         /// The served area.
         area: Bounds,
     },
-    /// Not as [`NoFly::from_str`] takes it.
+    /// Text that [`NoFly::from_str`] cannot parse.
     #[error(
         "no_fly[{zone}].vertices[{vertex}] is {got:?}; expected lat,lon in degrees, vertices separated by spaces and zones by semicolons"
     )]
@@ -219,7 +219,7 @@ impl NoFly {
         Ok(())
     }
 
-    /// Checks that each zone reaches into `area`, the served one. For zones that somebody has just drawn: stored ones are used as they are.
+    /// Checks that each zone reaches into `area`, the served one. Only new zones are checked; stored ones are used as they are.
     ///
     /// # Errors
     /// [`NoFlyError::Exchanged`] or [`NoFlyError::Outside`].
@@ -341,7 +341,8 @@ impl Checked {
         self.map.polygons[zone].nearest_edge(at).point(&self.map.plane)
     }
 
-    /// The way round, when something is in the straight way between two places outside, or both in one zone.
+    /// The route round the zones. The two ends must both be outside all zones, or in the same zone. `None` means that the drone flies
+    /// straight.
     fn route(&self, from: Point, to: Point) -> Option<visibility::Route> {
         let plane = &self.map.plane;
         let (a, b) = (Xy::of(plane, from), Xy::of(plane, to));
@@ -394,7 +395,7 @@ fn check_shape(zone: usize, corners: &[Xy]) -> Result<(), NoFlyError> {
     for one in 0..count {
         for other in 0..one {
             let (a, b) = (edge(one), edge(other));
-            // Neighbours meet at their corner; their other ends must keep off.
+            // Adjacent edges share a corner, so only their other ends are checked for distance.
             let meets = if (other + 1) % count == one || (one + 1) % count == other {
                 let (first, second) = if (other + 1) % count == one { (b, a) } else { (a, b) };
                 apart_km((first.0, first.0), second) < APART_KM || apart_km((second.1, second.1), first) < APART_KM
@@ -442,7 +443,8 @@ impl From<NoFly> for Vec<NoFlyZone> {
 impl FromStr for NoFly {
     type Err = NoFlyError;
 
-    /// `lat,lon lat,lon lat,lon; lat,lon …`: vertices separated by spaces, zones by semicolons, as settings have them. Nothing is no zones.
+    /// `lat,lon lat,lon lat,lon; lat,lon …`: vertices separated by spaces, zones by semicolons, as in the settings. Empty text means no
+    /// zones.
     fn from_str(text: &str) -> Result<Self, NoFlyError> {
         let texts = text.split(';').map(str::trim).filter(|text| !text.is_empty());
         let zones = texts.enumerate().map(|(zone, text)| {

@@ -242,7 +242,7 @@ fn who_is_inside_leaves_by_the_nearest_edge() {
     assert_eq!((zones.nearest_outside(inside), zones.nearest_outside(far)), (gate, far));
     assert_eq!(way.bends().len(), 3, "out to the east and round: {way:?}");
     assert!((way.km() - zones.way_km(inside, far)).abs() < 1e-9);
-    // In by the nearest edge to the end, where nothing turns it out again.
+    // A way that ends inside a zone enters by the edge nearest to its end.
     assert_eq!(zones.way(far, inside).bends().last(), Some(&gate));
     let deeper = Point::new(41.885, 12.48);
     assert!(zones.way(inside, deeper).bends().is_empty(), "it is in there already");
@@ -336,7 +336,7 @@ fn zones_outside_the_served_area_are_refused_when_they_are_drawn() {
             "{error}"
         );
     }
-    // Stored ones open as they are.
+    // Stored zones load without the area check.
     let mut stored = serde_json::to_value(ZonesConfig::rome(2, 2).unwrap()).unwrap();
     stored["no_fly"] = json!([{"vertices": [{"lat": 12.47, "lon": 41.89}, {"lat": 12.49, "lon": 41.89}, {"lat": 12.48, "lon": 41.91}]}]);
     let stored: ZonesConfig = serde_json::from_value(stored).unwrap();
@@ -580,7 +580,7 @@ proptest! {
             let (next, km) = zones.way(at, b).after(step_km);
             flown_km += km;
             let is_inside = is_deep_inside(zones.zones(), next);
-            // Nobody comes in but to a place that is inside.
+            // A drone enters a zone only if its destination is inside one.
             prop_assert!(!is_inside || !was_outside || zones.zone_of(b).is_some(), "{next:?}");
             was_outside |= !is_inside;
             at = next;

@@ -35,7 +35,7 @@ impl Map {
 struct Place {
     at: Xy,
     point: Point,
-    /// On the globe with a radius of 1: what lengths are computed from where many are asked for.
+    /// The position on the unit sphere, used to compute many distances cheaply.
     unit: [f64; 3],
 }
 
@@ -51,8 +51,8 @@ impl Place {
         Self::new(Xy::of(&map.plane, point), point)
     }
 
-    /// As [`Point::distance_km`], but for the last digits, at a tenth of its cost: the arc over the chord c is 2 · asin(c ÷ 2), of which the first
-    /// terms of the series are more than enough up to some hundreds of km.
+    /// Equals [`Point::distance_km`] except in the last digits, at a tenth of the cost. The arc over the chord c is 2 · asin(c ÷ 2), and
+    /// the first terms of its series are accurate enough up to some hundreds of km.
     fn km_to(&self, other: &Self) -> f64 {
         let apart = |axis: usize| self.unit[axis] - other.unit[axis];
         let squared = apart(0).powi(2) + apart(1).powi(2) + apart(2).powi(2);
@@ -85,8 +85,9 @@ impl Corner {
         if before * after >= 0.0 {
             return true;
         }
-        // One on each side: unless, within the tolerance, one of them is on the way's line, or `p` on the line of an edge. (So near to the corner
-        // that would turn the way, and lead its line past the other end of the edge.)
+        // The neighbours are on opposite sides. The way is still a tangent if, within the tolerance, a neighbour is on the way's line or
+        // `p` is on an edge's line. The second case matters when `p` is very near the corner: a tiny offset then turns the way's line so
+        // far that it misses the other end of the edge.
         let squared = along.dot(along);
         let is_grazed =
             |cross: f64, neighbour: Xy| cross * cross <= EPS_KM * EPS_KM * squared.max(neighbour.dot(neighbour));
@@ -231,7 +232,7 @@ impl Graph {
                     + self.corners[last].place.point.distance_km(to.point);
                 return Some(Route { first, last, km });
             }
-            // Ways over it are out; their lengths are still the least that others may have.
+            // Drop this last corner. The lengths computed with it remain valid lower bounds.
             ends.retain(|end| end.corner != last);
             for other in starts_left.iter_mut().filter(|other| other.last == Some(last)) {
                 other.last = None;
@@ -239,7 +240,7 @@ impl Graph {
         }
     }
 
-    /// The shortest way over the corner `start` and one of `ends`: that one, and the length.
+    /// Finds the shortest way via the corner `start` and one of `ends`. Returns that end corner and the length.
     fn onward(&self, start: CornerDistance, ends: &[CornerDistance]) -> Option<(usize, f64)> {
         let onward_km = &self.km[start.corner * self.corners.len()..][..self.corners.len()];
         let mut best = None;
