@@ -83,8 +83,8 @@ pub struct Planned {
     pub verb: Verb,
     /// The coordinator that runs it.
     pub coordinator: usize,
-    /// The operations that must have ended before, by an answer or by their deadline. They are given as places in
-    /// [`Configuration::operations`], all lower than this one's. From then on the operation may be called at any moment.
+    /// The operations that must end before this one is called, by an answer or by their deadline. They are given as indices into
+    /// [`Configuration::operations`], all lower than this one's. Once they have ended, the operation may be called at any moment.
     pub after: Vec<usize>,
 }
 
@@ -161,7 +161,7 @@ impl Bounds {
     }
 }
 
-/// Marks a missing bound.
+/// The value of a bound that means "unlimited".
 pub const ANY: u8 = u8::MAX;
 
 /// Most messages in flight in a world.
@@ -253,7 +253,7 @@ impl Configuration {
         self
     }
 
-    /// Checks only the answers to clients, and keeps every message that could matter to an acceptor that forgets.
+    /// Checks only the answers to clients. Keeps refused requests in flight, because a faulty acceptor may forget its refusal.
     #[must_use]
     pub fn as_clients_see(mut self) -> Self {
         self.judge_nodes = false;

@@ -163,8 +163,8 @@ impl Engine<'_> {
         }
     }
 
-    /// Drops messages that can no longer change anything: answers that nobody awaits, and requests whose answer nobody awaits and which
-    /// their node would only refuse, or answer without a change, from here on.
+    /// Drops messages that can no longer change anything. These are answers that nobody awaits, and requests whose answer nobody awaits if
+    /// their node will always refuse them or answer them without a change.
     fn drop_idle_messages(&mut self, world: &mut World, changes: Changes) {
         let mut at = 0;
         while at < world.flying_count {

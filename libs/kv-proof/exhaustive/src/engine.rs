@@ -70,7 +70,7 @@ pub(crate) struct Step {
     pub(crate) broken: Option<String>,
 }
 
-/// The effect of a request on a node, by numbers.
+/// The effect of a request on a node, with parts given by their numbers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DecidedIds {
     pub(crate) node: u32,
@@ -333,7 +333,7 @@ impl<'a> Engine<'a> {
             .collect()
     }
 
-    /// True if the only effect of a timer was to be used up.
+    /// True if the two processes differ only in their timers, as when a timer fires without any other effect.
     fn differ_by_a_timer(&self, before: u32, after: u32) -> bool {
         match (self.processes.thing(before), self.processes.thing(after)) {
             (Process::Running(before), Process::Running(after)) => before.is_same_machine(after),

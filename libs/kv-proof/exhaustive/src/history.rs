@@ -141,7 +141,7 @@ impl History {
     }
 }
 
-/// The operations answered before a later call include those answered before an earlier call. So their number gives the order of the calls.
+/// The time of an operation's call. The set of answered operations only grows, so its size at each call gives the order of the calls.
 fn called(line: &ObservedOperation) -> u64 {
     GAP + GAP * u64::from(line.before.count_ones())
 }
@@ -169,7 +169,7 @@ fn ending(verb: Verb) -> Option<u32> {
 /// What the client learns from an outcome.
 ///
 /// # Errors
-/// If no client must ever get this outcome.
+/// If the protocol must never give this outcome to a client.
 pub(crate) fn client_answer(verb: Verb, outcome: &Outcome) -> Result<ClientAnswer, String> {
     let answer = match outcome {
         Outcome::Answered { answer, .. } => answer,

@@ -14,7 +14,7 @@
 //! - Timers that are armed (spare, phase, pause) may fire at any moment, in any order. Wall clocks stand still or jump (bounded).
 //! - A client may call an operation as soon as [`Planned::after`] allows it. Earlier operations that still run reach their deadline at that
 //!   moment. An operation that takes no further step stands for a coordinator that died. Every prefix of an execution contains such
-//!   operations, and every prefix is checked. What a dead coordinator forgets shows in an operation at another coordinator.
+//!   operations, and every prefix is checked. An operation at another coordinator stands for a restart with empty memory.
 //! - Requests may be repeated and connections refused, each a bounded number of times.
 //!
 //! # What is checked

@@ -17,7 +17,7 @@ pub(crate) struct Decided {
     pub(crate) reply: Reply,
     /// The request changed nothing and never will, because the ballots that prevent it only grow.
     pub(crate) inert: bool,
-    /// A rule of every acceptor that this one violated.
+    /// The acceptor rule that this decision violated, if any.
     pub(crate) broken: Option<String>,
 }
 

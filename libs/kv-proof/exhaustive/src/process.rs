@@ -154,8 +154,8 @@ impl Running {
             .then(|| Self::new(Machine::Collect(Collect::new(ballot, state, NODES)), 1))
     }
 
-    /// Whether it is informed of nodes that are down. A chore is not: for it this is the same as a missing answer, because it ends without
-    /// effect.
+    /// Whether the process is told when a node is down. Only operations are. For a chore, a failure is the same as a missing answer: the
+    /// chore ends without effect.
     pub(crate) fn is_told_of_failures(&self) -> bool {
         matches!(self.machine, Machine::Operation(_))
     }

@@ -167,7 +167,7 @@ impl World {
         self
     }
 
-    /// True if clients cannot observe anything from here on.
+    /// True if all client operations have ended, so clients cannot observe anything more.
     fn is_over(&self, plan: &Configuration) -> bool {
         self.processes[..plan.operations.len()]
             .iter()
@@ -363,7 +363,7 @@ impl Engine<'_> {
         Ok(StepResult::To(after))
     }
 
-    /// Coordinators without remaining work are all treated as equal.
+    /// Replaces coordinators without remaining work by [`RETIRED`], so that worlds which differ only in them count as one.
     fn retire_coordinators(&self, world: &mut World) {
         let places = self.plan.operations.len() + self.plan.chores.len();
         for coordinator in 0..self.plan.clocks_ahead_ms.len() {

@@ -3,11 +3,11 @@
 use crate::history::{Entry, NEVER, Op, Time};
 use crate::model::changes_nothing;
 
-/// The part of `history` that was known at `time`, with its places. Later calls are left out, and operations that had not returned by then
-/// are pending.
+/// The part of `history` that was known at `time`, with each operation's index in `history`. Later calls are left out, and operations that
+/// had not returned by then are pending.
 ///
 /// If the whole history is linearizable, this part is too. Take an order that explains the whole history, and cut it after the last
-/// operation that had returned by `time`. The rest contains every operation that had returned by then. It contains none that was called
+/// operation that had returned by `time`. This prefix contains every operation that had returned by then. It contains none that was called
 /// later, because such an operation would stand before one that had returned before it was called. So if the part is not linearizable,
 /// neither is the whole history.
 pub(crate) fn known_at(history: &[Entry], time: Time) -> impl Iterator<Item = (usize, Entry)> {

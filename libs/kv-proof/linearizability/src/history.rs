@@ -60,8 +60,8 @@ pub enum Op {
         held: Option<bool>,
     },
     /// The expiry of a value, or of the lock with this token. No client calls it. It may happen at any moment from `called` on, or never if
-    /// the value is gone before. With a `returned`, it happens by then at the latest. A lock that is renewed may expire from its first
-    /// expiry time on, unless each renewal is known to have come in time.
+    /// the value is gone before. If `returned` is set, it happens by that time. A lock that is renewed may expire from its first expiry
+    /// time on, unless each renewal is known to have come in time.
     End(u32),
 }
 
@@ -140,7 +140,7 @@ impl Entry {
     }
 }
 
-/// The specification that a key has to follow. Its operations determine which.
+/// The specification that a key has to follow. The key's operations determine which one applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ModelKind {
     /// A register with compare-and-swap, whose writes may carry fences.
@@ -150,7 +150,8 @@ pub enum ModelKind {
 }
 
 impl ModelKind {
-    /// The specification for the operations of one key; `None` if they belong to both. A key with expiries only is a register.
+    /// The specification for the operations of one key; `None` if they mix register and lock operations. A key with only expiries is a
+    /// register.
     #[must_use]
     pub fn of(history: &[Entry]) -> Option<Self> {
         let mut asked = history.iter().filter_map(|entry| entry.op.is_of_lock());

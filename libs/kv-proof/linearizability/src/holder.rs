@@ -4,7 +4,7 @@ use crate::history::{Entry, NEVER, Op, Time};
 use crate::violation::{Violation, ViolationKind};
 
 /// Checks that a lock never has two holders at once, as far as this is guaranteed. A client holds a lock from the answer to its acquisition
-/// or renewal until `certain` after it sent that request, or until anybody sends a release for it.
+/// or renewal until the duration `certain` has passed since it sent that request, or until anybody sends a release for it.
 ///
 /// `certain` is the time to live minus the largest difference between clocks, in the history's unit.
 ///
@@ -17,7 +17,7 @@ pub fn one_holder(history: &[Entry], certain: Time) -> Result<(), Box<Violation>
         .filter_map(|entry| Hold::of(entry, history, certain))
         .collect();
     holds.sort_unstable_by_key(|hold| (hold.key, hold.from, hold.token));
-    // Of this key's holds so far, the one that lasts longest.
+    // The hold of this key that ends last, among those seen so far.
     let mut longest: Option<Hold> = None;
     for hold in holds {
         if let Some(before) = longest.filter(|before| before.key == hold.key) {

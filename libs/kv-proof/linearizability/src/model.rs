@@ -41,7 +41,7 @@ pub(crate) fn after(entry: &Entry, state: State) -> Option<State> {
             owned: false,
             ..state
         }),
-        // The value was gone before. An expiry that need not have happened has no place here.
+        // The value is already gone. A certain expiry then changes nothing, and an optional one is not placed here.
         Op::End(_) => entry.is_certain().then_some(state),
         Op::Write(_) | Op::Cas { .. } | Op::CasMissed { .. } => change(entry, state),
     }

@@ -26,9 +26,9 @@ pub struct Violation {
     pub model: Option<ModelKind>,
     /// All operations of the key, sorted by their call.
     pub history: Vec<Entry>,
-    /// The longest order found that explains operations of the history, as places in `history`. Nothing fits after it.
+    /// The longest order found that explains part of the history, as indices into `history`. No operation can follow it.
     pub order: Vec<usize>,
-    /// Places in `history` of the operations that could not be explained next, though one of them had to be.
+    /// The indices in `history` of the operations where the search got stuck: one of them had to come next, but none could.
     pub stuck: Vec<usize>,
     /// An explanation of one or more lines: what was expected, and what was found.
     pub explanation: String,

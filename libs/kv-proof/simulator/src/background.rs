@@ -79,7 +79,7 @@ impl World<'_> {
                 self.begin_soon(front, small_key(key), task);
             }
         }
-        // Ended values, and differences that anti-entropy finds.
+        // Settle the key if its value has expired, or if anti-entropy finds that its copies differ.
         if ended || differs && (self.calm || self.rng.per_mille(250)) {
             self.settle(front, small_key(key));
         }

@@ -164,7 +164,7 @@ impl World<'_> {
     /// A call arrives at a coordinator.
     pub(crate) fn called(&mut self, id: Id, front: usize) {
         if !self.is_serving(front) {
-            // The coordinator refuses at once, and the client tries any coordinator later.
+            // The coordinator refuses at once, and the client later tries a random coordinator.
             let front = self.rng.index(self.fronts.len());
             let after = self.rng.range(US_PER_MS, ASK_AGAIN_US);
             return self.after(
@@ -216,7 +216,8 @@ impl World<'_> {
         let now = self.now_us;
         let place = call.entry as usize;
         match outcome {
-            // An earlier attempt may have acquired a lock that has ended since. The answer only describes the current state.
+            // The entry stays pending: an earlier attempt may have acquired a lock that has ended since. The answer only describes the
+            // current state.
             Outcome::Answered {
                 answer: Answer::LockHeld { .. } | Answer::NotRenewed,
                 ..

@@ -11,9 +11,8 @@ use crate::world::{World, small};
 /// An hour, in milliseconds.
 const HOUR_MS: i64 = 3_600_000;
 
-/// Replacing a node's disk takes at least this long, in microseconds. It is longer than a coordinator's pass over all nodes. The reason: a
-/// coordinator compares a returned node with what the others remember. It must not have asked the others before the node made its last
-/// changes.
+/// Replacing a node's disk takes at least this long, in microseconds. This is longer than a coordinator's pass over all nodes. A
+/// coordinator compares a returning node with what the others remember of it, so their answers must be newer than the node's last changes.
 const OTHER_DISK_US: u64 = 500 * US_PER_MS;
 
 impl World<'_> {
@@ -24,7 +23,8 @@ impl World<'_> {
         }
         let mut after = self.plan.fault_pause_us(&mut self.rng);
         if nemesis.letter() == 'r' {
-            // All operations of such a coordinator have an unknown outcome. If that happened too often, the checker would learn nothing.
+            // A restart leaves all operations of the coordinator with an unknown outcome. If that happened too often, the checker would
+            // learn nothing.
             after *= 4;
         }
         self.after(after, SimEvent::Strike(nemesis));
@@ -145,7 +145,7 @@ impl World<'_> {
         true
     }
 
-    /// Copies the disk, or restores the earlier copy.
+    /// Takes a backup of the disk if there is none. Otherwise crashes the node and restores the backup, if that fault is allowed now.
     fn roll_back(&mut self, node: usize, lasts_us: u64) -> bool {
         if self.nodes[node].backup.is_none() {
             let standing = self.nodes[node].disk.status.standing;

@@ -47,7 +47,7 @@ pub(crate) struct Front {
     pub(crate) seen: Vec<Option<NodeStatus>>,
     /// The next pass is scheduled already.
     pub(crate) asks_again: bool,
-    /// Another pass has to follow that one, because something has happened meanwhile.
+    /// Another pass must follow the scheduled one, because something has happened since it was scheduled.
     pub(crate) and_again: bool,
     /// Number of background tasks under way. The next pass over all keys waits for them.
     pub(crate) tasks: u32,
@@ -417,7 +417,7 @@ impl World<'_> {
         if shell.clock().observe(clock, wall_ms).is_ok() {
             shell.learnt |= 1 << node;
         }
-        // A quorum of every key's nodes is known.
+        // The coordinator serves once it knows the clocks of a quorum of every key's nodes.
         let may_be_missing = u32::from(self.kind.list - (self.kind.list / 2 + 1));
         shell.serving = u32::from(self.kind.nodes) - shell.learnt.count_ones() <= may_be_missing;
     }

@@ -37,8 +37,8 @@ pub struct Kind {
     pub first_start: bool,
     /// Makes ballots collide: all coordinators share one incarnation. If clocks have coarse steps too, two coordinators may draw the same
     /// ballot, and each node promises it to only one of them. This is safe for changes with a prepare phase. It is not safe for blind
-    /// writes and for reserved ballots, because a node that has promised that ballot takes the reservation for granted. So such worlds have
-    /// neither: `work` has no puts and plain deletes, and the coordinators remember nothing.
+    /// writes and for reserved ballots, because a node that has already promised that ballot treats the reservation as granted. So such
+    /// worlds have neither: `work` has no puts and plain deletes, and the coordinators remember nothing.
     pub ballots_meet: bool,
     /// Changes of one key take turns at each coordinator, as in kvfront. Without turns they run concurrently, which tests the protocol
     /// harder.

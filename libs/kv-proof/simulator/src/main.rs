@@ -240,7 +240,7 @@ fn say(line: &str) {
 
 fn seed_from_clock() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    // Seeds are counted up from here, so different starts have to be far apart.
+    // A run uses consecutive seeds from here, so runs that start at different times need first seeds that are far apart.
     since.as_secs() % 1_000_000_000 * 1_000_000_000
 }
 

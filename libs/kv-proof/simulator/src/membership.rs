@@ -175,7 +175,7 @@ impl World<'_> {
         {
             filling.raised |= 1 << node;
         }
-        // An answer to an earlier request does not describe the current state, and an admission may depend on it.
+        // Ignore answers from an earlier pass: they may be out of date, and an admission may depend on them.
         if shell.pass == pass
             && let Some(seen) = shell.seen.get_mut(usize::from(node))
         {
@@ -200,8 +200,8 @@ impl World<'_> {
             })
             .collect();
         let wall_ms = self.wall_ms(self.fronts[index].offset_ms);
-        // No ballot is further ahead than the clocks of two machines can differ. This is relative to the hybrid clock, because the wall
-        // clock may just have jumped back.
+        // `above` bounds all existing ballots: none is further ahead than two machines' clocks can differ. It is based on the hybrid clock
+        // too, because the wall clock may just have jumped back.
         let now_ms = wall_ms.max(self.fronts[index].clock().last().unix_ms());
         let above = Ballot {
             time: HlcTime::from_unix_ms(now_ms + 2 * MAX_SKEW_MS),

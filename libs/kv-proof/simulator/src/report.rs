@@ -102,7 +102,8 @@ fn smaller(spec: &Spec, failure: Failure) -> (Limits, Failure) {
         |limits, clients| Limits { clients, ..limits },
         |limits, calls| Limits { calls, ..limits },
     ];
-    /// Worlds have fewer clients, and fewer calls of each. More faults would not help anybody to understand the failure.
+    /// Each limit is tried with the values below this one. No world has that many clients or calls per client, and a failure with more
+    /// faults would be too hard to understand anyway.
     const TRIED: u32 = 60;
     for limit in with {
         for most in 0..TRIED {

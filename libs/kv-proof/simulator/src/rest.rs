@@ -13,7 +13,7 @@ const ROUNDS: u32 = 12;
 const ROUND_US: u64 = 2_000 * US_PER_MS;
 /// Longest time to wait for operations and tasks under way, in microseconds. It is longer than any timeout.
 const DRY_US: u64 = 12_000 * US_PER_MS;
-/// After clocks have jumped by an hour, clocks that were ahead are accepted again after this time, in microseconds.
+/// The wait after clocks have jumped by an hour, in microseconds. After it, timestamps from clocks that were ahead are accepted again.
 const HOUR_US: u64 = 3_700_000 * US_PER_MS;
 /// The client number of the final reads in the history.
 const LAST_READER: u32 = 99;
@@ -65,7 +65,7 @@ impl World<'_> {
         self.read_what_is_left();
     }
 
-    /// What is not in its final place, if anything.
+    /// Why the world is not at rest, if so: a node does not vote, or a record has not reached its final place.
     fn restlessness(&self) -> Option<String> {
         let silent = self.nodes.iter().position(|node| !node.votes());
         if let Some(node) = silent {

@@ -190,7 +190,7 @@ fn judge(kind: &Kind, checker: &mut Checker, history: &[Entry]) -> Result<(), Fa
     Ok(())
 }
 
-/// The history without refusals that may be due to the fence of an operation that has not taken effect (yet).
+/// Removes from the history the refusals that may stem from the fence of an operation that has not taken effect (yet).
 ///
 /// A fence counts as soon as any node has *seen* it. If a write reached only one node, its fence is kept, because nobody can tell whether
 /// the write was chosen. Its value may appear later, or never. So such a refusal is correct if somebody has used that fence by then. It

@@ -182,7 +182,7 @@ impl<'a> World<'a> {
         }
         for key in 0..keys {
             let mut nodes: Vec<u8> = (0..self.kind.nodes).collect();
-            // Shuffling the front part is enough.
+            // Only the first `list` nodes are kept, so only those positions are shuffled.
             for i in 0..usize::from(self.kind.list) {
                 let other = i + self.rng.index(nodes.len() - i);
                 nodes.swap(i, other);

@@ -127,7 +127,7 @@ fn one_seed_is_one_run() {
         };
         let first = assert_clean(&mut runner, &traced);
         let (history, trace) = (runner.history().to_vec(), runner.trace().to_owned());
-        // Earlier worlds may leave anything in the runner's memory without an effect.
+        // Run another world in between: what it leaves in the runner's memory must have no effect.
         assert_clean(&mut runner, &spec(kind.name, 8, None));
         let second = assert_clean(&mut runner, &traced);
         assert_eq!((first, &history[..]), (second, runner.history()), "{}", kind.name);

@@ -1,4 +1,4 @@
-//! The benchmarks of Li and Lim: plays policies on an instance, solves it, and checks solutions.
+//! The benchmarks of Li and Lim: simulates policies on an instance, solves it, and checks solutions.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::args::{Args, PolicyChoice};
 use crate::progress::Bar;
 use crate::{input, policies, write};
 
-/// Faults that are named.
+/// The most faults that a message lists.
 const FAULTS_SHOWN: usize = 20;
 
 /// The solution of one policy or solver.
@@ -21,14 +21,14 @@ struct SolverResult {
     solution: Solution,
     cost: Cost,
     faults: Vec<Fault>,
-    /// Mean minutes from ready to delivered, if it was played.
+    /// Mean minutes from ready to delivered, if the solution comes from a simulated policy.
     mean_min: Option<f64>,
 }
 
 /// Solves the instance or checks a solution, and returns the text to print.
 ///
 /// # Errors
-/// When a file cannot be read or written, or a solution that is to be checked is not allowed.
+/// When a file cannot be read or written, or the solution to be checked is infeasible.
 pub(crate) fn main(args: &Args, instance: &Instance, path: &Path) -> anyhow::Result<String> {
     let requests = instance.pickups().count();
     let mut text = format!(
@@ -85,7 +85,7 @@ pub(crate) fn main(args: &Args, instance: &Instance, path: &Path) -> anyhow::Res
     Ok(text)
 }
 
-/// The instance's name: its file's, without folder and ending.
+/// The instance's name: its file name without folder and extension.
 fn args_name(args: &Args) -> String {
     match &args.orders {
         crate::Orders::File(path) => path
@@ -109,7 +109,7 @@ impl SolverResult {
     }
 }
 
-/// Where requests come from: evenly from the area, as far as policies are told.
+/// The demand that policies assume: requests are spread evenly over the rectangle around all tasks.
 fn demand(instance: &Instance) -> Demand {
     let places = || instance.tasks.iter().map(|task| task.at);
     let low = places().fold((f64::INFINITY, f64::INFINITY), |low, at| {

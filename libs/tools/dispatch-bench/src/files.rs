@@ -17,7 +17,7 @@ const COLUMNS: &str = "policy,seed,orders,stable,lower_bound_min,gap_pct,\
 /// One JSON document: `{"world","policies":[…]}`, per policy the fields of `--json` and those of [`Summary`].
 ///
 /// # Errors
-/// Never for numbers that are finite, as all of ours are.
+/// None in practice, because all our numbers are finite.
 pub fn json(about: &str, summaries: &[Summary]) -> serde_json::Result<String> {
     #[derive(Serialize)]
     struct Document<'a> {

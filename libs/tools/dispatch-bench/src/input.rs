@@ -21,7 +21,7 @@ use serde_json::Value;
 use crate::args::ORDERS_MAX;
 use crate::routes::Frame;
 
-/// Farthest place from the origin of km: no number that computing chokes on.
+/// The largest accepted coordinate in km. The limit keeps extreme numbers out of the computations.
 const KM_MAX: f64 = 100_000.0;
 
 /// The fields of an order.
@@ -48,7 +48,7 @@ pub(crate) struct FileOrder {
     pub(crate) class: DroneType,
 }
 
-/// The orders of a file, by time, in km and minutes after the first, and where on the globe they are.
+/// The orders of a file, sorted by time, and their position on the globe. Places are in km, and times in minutes after the first order.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct FileOrders {
     pub(crate) orders: Vec<FileOrder>,
@@ -58,14 +58,14 @@ pub(crate) struct FileOrders {
     pub(crate) notes: Notes,
 }
 
-/// The text of the file that `flag` names, without marks and unpacked.
+/// The text of the file that `flag` names, decompressed and without a byte-order mark.
 pub(crate) fn bytes(flag: &str, path: &Path) -> anyhow::Result<Vec<u8>> {
     let what = || format!("{flag} {}", path.display());
     let file = File::open(path).with_context(what)?;
     text::read_all(file, FILE_MAX_BYTES).with_context(what)
 }
 
-/// A text of which only the numbers matter, with one kind of line end.
+/// Decodes a file in which only the numbers matter. Invalid UTF-8 is replaced, and all line ends become line feeds.
 pub(crate) fn numbers(bytes: &[u8]) -> String {
     text::with_line_feeds(&String::from_utf8_lossy(bytes)).into_owned()
 }
@@ -162,7 +162,7 @@ fn shown(value: Option<&Value>) -> String {
     value.map_or_else(|| "nothing".to_owned(), ToString::to_string)
 }
 
-/// By time, on a plane.
+/// Sorts the orders by time and projects their places onto a plane.
 fn flat(mut raw: Vec<Raw>, is_degrees: bool, notes: Notes) -> FileOrders {
     // Stable: orders of the same second stay in the order of the file.
     raw.sort_by(|a, b| a.sec.total_cmp(&b.sec));

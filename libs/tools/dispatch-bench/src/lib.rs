@@ -41,16 +41,17 @@ pub use self::scenario::Scenario;
 use self::input::FileOrders;
 use self::progress::Bar;
 
-/// A thread tells how far it is after so many deliveries.
+/// A thread reports its progress after this many deliveries.
 const TELL_EVERY: usize = 64;
 
-/// How often the bar is drawn while nobody tells anything.
+/// How often the bar is redrawn while no thread reports progress.
 const DRAW_EVERY: Duration = Duration::from_millis(200);
 
-/// The command: plays, shows a bar on standard error if that is a terminal, prints the result on standard output, and writes what is asked for.
+/// Runs the simulation, prints the result on standard output, and writes the requested files. Shows a progress bar on standard error if
+/// that is a terminal.
 ///
 /// # Errors
-/// When a policy planned what cannot be done, or never served an order; for files that cannot be read or written.
+/// If a policy made an infeasible plan or never served an order, or if a file cannot be read or written.
 pub fn main(args: &Args) -> anyhow::Result<()> {
     let text = output(args)?;
     // The reader of a pipe may stop early, which is no error.
@@ -111,7 +112,7 @@ fn output(args: &Args) -> anyhow::Result<String> {
     Ok(lines.collect::<Result<Vec<_>, _>>()?.join("\n") + "\n")
 }
 
-/// Says what was in the file and is not in the orders.
+/// Reports on standard error what was ignored in the file, and how many orders lack both weight and class.
 fn tell(what: &str, args: &Args, book: &FileOrders) {
     let mut lines = Vec::new();
     let notes = book.notes.to_string();
@@ -134,10 +135,10 @@ fn write(path: &Path, flag: &str, text: &str) -> anyhow::Result<()> {
     fs::write(path, text).with_context(|| format!("{flag} {}: cannot be written", path.display()))
 }
 
-/// A policy and what it is called.
+/// A policy and its name.
 pub type NamedPolicy = (&'static str, Box<dyn Policy + Sync>);
 
-/// The policies that are asked for, each once, with their names. Insertion is none.
+/// The requested policies, each once, with their names. `Insertion` is skipped, because it is not a dispatch policy.
 #[must_use]
 pub fn policies(args: &Args) -> Vec<NamedPolicy> {
     let gaining = |matching: MatchingSettings| MatchingSettings {
@@ -186,11 +187,11 @@ enum Progress {
     Done(usize, anyhow::Result<Box<Run>>),
 }
 
-/// Plays every policy with every seed, each pair on the orders of its seed; in the order of policies, then seeds. `progress` learns how many
-/// deliveries there were so far, over all.
+/// Simulates every policy with every seed, on the orders of that seed. The runs are sorted by policy, then by seed. `progress` gets the
+/// total number of deliveries so far.
 ///
 /// # Errors
-/// When a policy planned what cannot be done, or never served an order: a mistake in the policy.
+/// If a policy made an infeasible plan or never served an order. Both are bugs in the policy.
 pub(crate) fn run(
     args: &Args,
     listed: Option<&FileOrders>,
@@ -210,7 +211,7 @@ pub(crate) fn run(
             scope.spawn(move || {
                 while let Some((number, &(policy, seed))) = take(jobs, next) {
                     let run = play(args, listed, policy, seed, &tell);
-                    // The receiver is gone only after another run failed, when this result is of no use.
+                    // The receiver is gone only if another run has failed. This result is then not needed.
                     if tell.send(Progress::Done(number, run)).is_err() {
                         return;
                     }
@@ -219,13 +220,13 @@ pub(crate) fn run(
         }
         drop(tell);
         let runs = collect(&news, jobs.len(), &mut progress);
-        // After a failure nobody begins another one.
+        // After a failure, this keeps the threads from starting further jobs.
         next.store(jobs.len(), Ordering::Relaxed);
         runs
     })
 }
 
-/// The next job that nobody has, and its number.
+/// Claims the next job, and returns it with its index.
 fn take<'a, T>(jobs: &'a [T], next: &AtomicUsize) -> Option<(usize, &'a T)> {
     let number = next.fetch_add(1, Ordering::Relaxed);
     jobs.get(number).map(|job| (number, job))

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 /// Width of the bar, characters.
 const WIDTH: usize = 40;
 
-/// The bar is drawn at most so often.
+/// The shortest time between two redraws.
 const EVERY: Duration = Duration::from_millis(100);
 
 /// A bar for `all` steps.
@@ -32,7 +32,7 @@ impl Bar {
             return;
         }
         self.drawn = Some(Instant::now());
-        // A terminal that is gone is nobody's loss; likewise below.
+        // Write errors are ignored, here and below: the bar does not matter once the terminal is gone.
         let _ = write!(io::stderr(), "\r{}", line(done, self.all));
     }
 

@@ -23,9 +23,9 @@ pub struct Run {
     pub orders: usize,
     /// The figures of the run.
     pub report: Report,
-    /// No policy can have a mean time until the delivery below this on these orders.
+    /// A lower bound on the mean delivery time of any policy on these orders.
     pub lower_bound_min: f64,
-    /// Times until the delivery, ascending: 400 equally likely ones.
+    /// 400 evenly spaced quantiles of the delivery time, ascending.
     pub quantiles_min: Vec<f64>,
 }
 
@@ -48,8 +48,8 @@ impl Run {
     }
 }
 
-/// The results of a policy in minutes after the order: means over the seeds, and the longest of all. The fields, in this order, are the JSON that
-/// `--json` prints.
+/// The results of a policy, in minutes since the order was placed. The maximum is over all seeds; the other times are means over the seeds.
+/// The fields, in this order, are the JSON that `--json` prints.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Outcome {
     /// Name of the policy.
@@ -62,21 +62,21 @@ pub struct Outcome {
     pub max_delivery_min: f64,
     /// Mean time until the pick-up.
     pub mean_pickup_min: f64,
-    /// No policy can have a mean time until the delivery below this on these orders.
+    /// A lower bound on the mean delivery time of any policy on these orders.
     pub lower_bound_min: f64,
-    /// Whether the backlog did not grow ([`dispatch_sim::report::GROWTH_MAX`]), with any seed. The means of a policy that is not stable depend on
-    /// how long one looks, and say nothing.
+    /// Whether the backlog stayed bounded with every seed ([`dispatch_sim::report::GROWTH_MAX`]). The means of an unstable policy depend on
+    /// the length of the run, so they are meaningless.
     pub stable: bool,
 }
 
-/// Mean, percentiles and longest of something; over several seeds the means of theirs, and the longest of all.
+/// The mean, percentiles and maximum of a duration. With several seeds, the maximum is over all of them and the rest are averaged.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
 pub struct Spread {
     /// The mean.
     pub mean: f64,
-    /// Half took no longer.
+    /// The median.
     pub p50: f64,
-    /// 95 of 100 took no longer.
+    /// The 95th percentile.
     pub p95: f64,
     /// The longest.
     pub max: f64,
@@ -111,19 +111,19 @@ pub struct Summary {
     pub charging_stays: f64,
     /// Stays that began with waiting, mean of the seeds.
     pub charging_queued: f64,
-    /// The least that any battery ever had.
+    /// The lowest charge that any battery reached.
     pub least_battery_pct: f64,
-    /// Flown without a parcel: to pick-ups, to chargers, to places to wait at; per order.
+    /// Km flown without a parcel, per order: to pick-ups, chargers and waiting places.
     pub empty_km_per_order: f64,
-    /// Of it, to places to wait at.
+    /// The part of the empty km that led to waiting places.
     pub moves_km_per_order: f64,
-    /// Of it, to chargers.
+    /// The part of the empty km that led to chargers.
     pub charging_km_per_order: f64,
     /// Flown with a parcel, per order.
     pub loaded_km_per_order: f64,
     /// How often an order went to another drone before the pick-up, per order.
     pub swaps_per_order: f64,
-    /// With each seed.
+    /// The run of each seed.
     #[serde(skip)]
     pub runs: Vec<Run>,
 }
@@ -136,7 +136,7 @@ pub fn summaries(runs: &[Run]) -> Vec<Summary> {
 
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
 impl Summary {
-    /// `runs` are of one policy, and at least one.
+    /// `runs` must not be empty, and must all belong to one policy.
     fn new(runs: &[Run]) -> Self {
         let mean = |of: &dyn Fn(&Run) -> f64| runs.iter().map(of).sum::<f64>() / runs.len() as f64;
         let most = |of: &dyn Fn(&Run) -> f64| runs.iter().map(of).fold(f64::NEG_INFINITY, f64::max);
@@ -180,7 +180,7 @@ impl Summary {
     }
 }
 
-/// How far `mean` is above `bound`, percent; 0 if the bound says nothing.
+/// How far `mean` is above `bound`, in percent; 0 if the bound is not positive.
 pub(crate) fn gap_pct(mean: f64, bound: f64) -> f64 {
     if bound > 0.0 { (mean / bound - 1.0) * 100.0 } else { 0.0 }
 }
@@ -200,7 +200,7 @@ pub(crate) fn about(args: &Args, scenario: &Scenario) -> String {
         scenario.orders.len(),
         scenario.utilisation
     );
-    // As it was given: no zeros behind it.
+    // Drop trailing zeros, so that the utilisation looks as the user gave it.
     while text.ends_with('0') {
         text.pop();
     }

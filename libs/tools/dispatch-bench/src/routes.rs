@@ -8,14 +8,14 @@ use domain::geo::{self, Plane};
 use domain::no_fly::NoFly;
 use domain::zones::ROME;
 
-/// Lengths that are remembered, of those that were asked for last: drones that stand are asked about again and again.
+/// The most route lengths in the cache. The cache helps because the routes from a parked drone are requested again and again.
 const KNOWN_MAX: usize = 1 << 18;
 
 /// Where on the globe the plane is.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Frame {
     plane: Plane,
-    /// Where its point 0 is on that map, km east and north.
+    /// The position of the simulation's origin on `plane`, in km east and north.
     corner: (f64, f64),
 }
 
@@ -35,13 +35,13 @@ impl Frame {
         }
     }
 
-    /// A point of the plane.
+    /// Converts latitude and longitude to a point of the plane.
     pub(crate) fn point(&self, place: geo::Point) -> Point {
         let (east_km, north_km) = self.plane.km(place);
         Point::new(east_km - self.corner.0, north_km - self.corner.1)
     }
 
-    /// The degrees between two corners, the south-west one first.
+    /// The bounds in degrees of the rectangle between two corners, the south-west one first.
     pub(crate) fn bounds(&self, (low, high): (Point, Point)) -> geo::Bounds {
         let (low, high) = (self.place(low), self.place(high));
         geo::Bounds {
@@ -52,7 +52,7 @@ impl Frame {
         }
     }
 
-    /// The place that it is.
+    /// Converts a point of the plane to latitude and longitude.
     pub(crate) fn place(&self, point: Point) -> geo::Point {
         self.plane.point((point.x + self.corner.0, point.y + self.corner.1))
     }
@@ -91,12 +91,12 @@ impl Routes {
         self.no_fly.zone_of(self.frame.place(point))
     }
 
-    /// The zone that is in the way of charging at a point.
+    /// The no-fly zone that is too close to a charger at this point, if any.
     pub(crate) fn zone_near_charge(&self, point: Point) -> Option<usize> {
         self.no_fly.zone_near_charge(self.frame.place(point))
     }
 
-    /// Where the way bends, and its end.
+    /// The waypoints of the route: its bends, then `to`.
     fn stations(&self, from: Point, to: Point) -> Vec<Point> {
         let way = self.no_fly.way(self.frame.place(from), self.frame.place(to));
         let bends = way.bends().iter().map(|bend| self.frame.point(*bend));
@@ -165,7 +165,7 @@ mod tests {
         }
         let corner = Frame::of_rome().place(Point::default());
         assert!((corner.lat - ROME.lat_min).abs() < 1e-9 && (corner.lon - ROME.lon_min).abs() < 1e-9);
-        // As far as 41.9° is north of 41.8°, and 12.5° east of 12.37° there.
+        // 11.12 km north of 41.8° is 41.9°. At that latitude, 10.76 km east of 12.37° is 12.5°.
         let place = Frame::of_rome().place(Point::new(10.76, 11.12));
         assert!(
             (place.lat - 41.9).abs() < 1e-3 && (place.lon - 12.5).abs() < 1e-3,

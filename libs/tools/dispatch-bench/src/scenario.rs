@@ -13,22 +13,23 @@ use crate::args::{Args, Battery, Classes, Orders};
 use crate::input::{FileOrder, FileOrders};
 use crate::routes::{Frame, Routes};
 
-/// Demand is told to policies as a lattice of so many points a side.
+/// Policies get the demand as a lattice with this many points per side.
 pub(crate) const LATTICE: u32 = 20;
 
 /// Chargers per side of the area: those of the product, one in each of 2 × 2 zones.
 const ZONES: u32 = 2;
 
-/// Batteries as the dispatcher's defaults have them, percent.
+/// The dispatcher's default battery settings, in percent.
 const PER_KM_PCT: f64 = 2.0;
 const MARGIN_PCT: f64 = 5.0;
 const CRITICAL_PCT: f64 = 30.0;
 const FULL_PCT: f64 = 95.0;
 
-/// Weights at random, kg, as those of the order generator.
+/// The range of random weights in kg, the same as in the order generator.
 const WEIGHTS_KG: std::ops::Range<f64> = 0.2..10.0;
 
-/// Weights and places that the orders do not decide are drawn with this added to the seed, so that places and times are the same without them.
+/// Added to the seed for a second generator, which draws parcel weights and, for orders from a file, the drones' starting places. These
+/// draws then do not affect the places and times of the orders.
 const OTHER_DRAWS: u64 = 0x5EED_0F0D_DBA1_1A57;
 
 /// The product's zones: the quarters of the area around this middle. Any drone may take any order.
@@ -46,7 +47,7 @@ impl Pairs for Quarters {
     }
 }
 
-/// A world to play in.
+/// A world to simulate.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Scenario {
     /// The orders, by time; ids count from 0 up.
@@ -69,7 +70,7 @@ impl Scenario {
     /// The scenario of one seed; `listed` are the orders of a file, if they come from one.
     ///
     /// # Errors
-    /// When a file has orders that nobody can fly, or no-fly zones leave no room.
+    /// If a file has orders that no drone can fly, or no-fly zones leave no room.
     pub(crate) fn new(args: &Args, listed: Option<&FileOrders>, seed: u64) -> anyhow::Result<Self> {
         let reference = args.reference(seed);
         let mut other = StdRng::seed_from_u64(seed.wrapping_add(OTHER_DRAWS));
@@ -108,7 +109,7 @@ impl Scenario {
         let no_fly = &args.no_fly.no_fly_zones;
         let drawn = match listed {
             None => no_fly.check_area(&ROME),
-            // A file's orders may be anywhere, and only some of those for which the zones were drawn.
+            // A file's orders may lie anywhere and may cover only part of the zones' area. So only check for swapped coordinates.
             Some(_) => no_fly.check_exchanged(&frame.bounds(area)),
         };
         drawn.map_err(|error| anyhow!("--no-fly-zones (NO_FLY_ZONES): {error}"))?;
@@ -168,7 +169,7 @@ impl Scenario {
         self.routes.no_fly.zones().len()
     }
 
-    /// How the world runs, for policies that let heavier drones carry lighter parcels. For others [`Scenario::own_class_only`] first.
+    /// The simulation's settings. Heavier drones may carry lighter parcels; call [`Scenario::own_class_only`] first to forbid that.
     #[must_use]
     pub(crate) fn settings(&self) -> Settings<'_> {
         Settings {
@@ -180,7 +181,7 @@ impl Scenario {
         }
     }
 
-    /// The same in which drones carry parcels of their own class only, as greedy does.
+    /// The same scenario, but drones carry only parcels of their own class, as with the greedy policy.
     pub(crate) fn own_class_only(mut self) -> Self {
         if let Some(classes) = &mut self.classes {
             classes.heavier_may = false;
@@ -189,7 +190,7 @@ impl Scenario {
     }
 }
 
-/// As the gateway does: no order from or to a no-fly zone, and none whose latitude and longitude are exchanged.
+/// Refuses orders from or to a no-fly zone, and orders with latitude and longitude swapped, as the gateway does.
 fn check_places(orders: &[Order], routes: &Routes) -> anyhow::Result<()> {
     for (number, order) in orders.iter().enumerate() {
         for (end, place) in [("origin", order.origin), ("destination", order.destination)] {
@@ -212,7 +213,7 @@ fn check_places(orders: &[Order], routes: &Routes) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// As the gateway does: no zone where drones charge.
+/// Refuses no-fly zones that reach a charger, as the gateway does.
 fn check_chargers(energy: &Energy, routes: &Routes) -> anyhow::Result<()> {
     for (number, charger) in energy.chargers.iter().enumerate() {
         if let Some(zone) = routes.zone_near_charge(charger.at) {
@@ -232,7 +233,7 @@ fn middle((low, high): (Point, Point)) -> Point {
     Point::new(f64::midpoint(low.x, high.x), f64::midpoint(low.y, high.y))
 }
 
-/// The least rectangle with all origins and destinations.
+/// The smallest rectangle that contains all origins and destinations.
 fn around(orders: &[Order]) -> (Point, Point) {
     let ends = || orders.iter().flat_map(|order| [order.origin, order.destination]);
     let low = ends().fold((f64::INFINITY, f64::INFINITY), |low, end| {
@@ -263,7 +264,7 @@ fn utilisation(orders: &[Order], starts: &[Point], per_min: f64, km_per_min: f64
     })
 }
 
-/// The product's classes: drones in turn, and speeds as they cruise.
+/// The product's three classes. Drones are assigned to them round-robin, and each class has its own cruise speed.
 fn ranks(drones: usize, parcels: &[DroneType], km_per_min: f64) -> Ranks {
     let rank = |kind: DroneType| match kind {
         DroneType::Light => 0,

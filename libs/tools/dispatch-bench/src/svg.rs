@@ -12,7 +12,7 @@ const RIGHT: f64 = 20.0;
 const TOP: f64 = 60.0;
 const BOTTOM: f64 = 60.0;
 
-/// Colours that are told apart by most eyes (M. Okabe, K. Ito), and dashes for all others.
+/// Colours that most colour-blind readers can tell apart (M. Okabe, K. Ito), and dash patterns for those who cannot.
 const STYLES: [(&str, &str); 5] = [
     ("#d55e00", "none"),
     ("#0072b2", "8 3"),
@@ -21,10 +21,11 @@ const STYLES: [(&str, &str); 5] = [
     ("#56b4e9", "8 3 2 3"),
 ];
 
-/// The picture reaches this far beyond what 95 of 100 orders took.
+/// The time axis extends to this multiple of the 95th percentile.
 const BEYOND_P95: f64 = 1.5;
 
-/// The picture: time to deliver across, share of orders upwards, a curve per policy (over several seeds, of all together), and the bound.
+/// Draws the share of orders delivered (y) against the delivery time (x), and the lower bound. Each policy has one curve, over all its
+/// seeds.
 #[must_use]
 pub fn draw(about: &str, summaries: &[Summary]) -> String {
     let end = end_min(summaries);
@@ -122,7 +123,7 @@ fn end_min(summaries: &[Summary]) -> f64 {
     }
 }
 
-/// A round step that makes at most ten of it.
+/// A round tick interval that divides `end` into at most ten steps.
 fn step_min(end: f64) -> f64 {
     let mut step = 1.0;
     for factor in [2.0, 2.5, 2.0].into_iter().cycle() {

@@ -160,7 +160,7 @@ fn json_has_exactly_the_promised_fields_and_sane_figures() {
     let scenario = Scenario::new(&args, None, 1).unwrap();
     let text = table(&about(&args, &scenario), &summaries);
     assert!(names.iter().all(|name| text.contains(name)), "{text}");
-    // The same seed, the same figures.
+    // The same seed gives the same figures.
     assert_eq!(runs, run(&args));
 }
 
@@ -192,7 +192,7 @@ fn seeds_are_summed_up() {
         .map(|run| run.report.to_deliver.max)
         .fold(0.0, f64::max);
     assert!((optimal.outcome.max_delivery_min - longest).abs() < 1e-12);
-    // Anticipation flies for it, and the other does not.
+    // The optimal policy repositions idle drones, and the other one does not.
     assert!(optimal.moves_km_per_order > 0.0 && summaries[1].moves_km_per_order <= 0.0);
     assert!(optimal.to_pickup_min.mean < summaries[1].to_pickup_min.mean);
 }
@@ -304,7 +304,7 @@ fn a_file_of_orders_is_played_and_its_faults_are_named() {
     assert!(told.contains("--battery on: order 0"), "{told}");
 }
 
-/// Written for other solvers, read again, solved, checked.
+/// Writes an instance for other solvers, reads it back, solves it, and checks the solution.
 #[test]
 fn benchmarks_of_li_and_lim_go_both_ways() {
     let folder = tempfile::tempdir().unwrap();

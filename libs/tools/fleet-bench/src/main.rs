@@ -194,7 +194,7 @@ fn report(args: Args, drones: Drones, before: &Snapshot, after: &Snapshot) -> Re
             .entry(format!("{} {}", label("method"), label("route")))
             .or_default() += count / fleet_ticks;
     }
-    // The slowest dispatcher counts: its load is higher than the average.
+    // Keep the dispatchers separate: percentiles are those of the slowest one, which an average would hide.
     let dispatchers: Vec<Scrape> = after
         .dispatchers
         .iter()

@@ -37,7 +37,7 @@ impl Scrape {
         Self(self.0.iter().map(added).collect())
     }
 
-    /// The sum of all with this name.
+    /// The sum of all series with this name.
     pub(crate) fn sum(&self, name: &str) -> f64 {
         self.labelled(name).map(|(_, value)| value).sum()
     }

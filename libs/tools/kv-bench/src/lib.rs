@@ -67,7 +67,7 @@ pub fn main(args: &Args) -> anyhow::Result<()> {
             _ = terminate.recv() => bail!("interrupted; nothing was kept"),
         }
     })?;
-    // If nobody reads the pipe any more, nothing is lost. The same applies below.
+    // A closed pipe is not an error, here and below.
     let _ = std::io::stdout().write_all(report.table().as_bytes());
     Ok(())
 }
@@ -105,7 +105,7 @@ fn write(file: &Path, text: &str) -> anyhow::Result<()> {
     std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
 }
 
-/// All systems, with the same number of keys.
+/// The systems under test, all loaded with the same number of keys.
 struct Bench<'a> {
     args: &'a Args,
     keys: u64,

@@ -1,5 +1,4 @@
-//! The client for our KV: HTTP/1.1 on one keep-alive connection, written by hand so that it uses little beside the
-//! servers.
+//! The client for our KV: HTTP/1.1 on one keep-alive connection. It is written by hand so that it takes little CPU time from the servers.
 
 use std::fmt::Write as _;
 
@@ -33,7 +32,8 @@ impl Ours {
         Self { authority, key_header }
     }
 
-    /// The same kvfront with a new stored key, as an application would have. This one's key must be an administrator's.
+    /// Creates a stored API key, as an application would have, and returns the same kvfront with that key. The current key must be an
+    /// administrator's.
     pub(crate) async fn with_stored_key(&self) -> anyhow::Result<Self> {
         let new = serde_json::json!({"name": "bench", "roles": ["kv:bench-"]}).to_string();
         let made = self.connect(0).await?.call("POST", "/keys", &new).await?;

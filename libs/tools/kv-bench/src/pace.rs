@@ -62,8 +62,8 @@ impl Arrivals {
         Some(self.due_at(self.taken.fetch_add(1, Ordering::Relaxed)))
     }
 
-    /// Makes operations due until the end. Blocks its thread: tokio's timers are precise only to a millisecond, but a
-    /// sleeping thread to about fifty microseconds.
+    /// Releases operations as they become due, until the end. Blocks its thread: tokio's timers are precise only to a millisecond, whereas
+    /// a sleeping thread wakes within about fifty microseconds.
     pub(crate) fn run(&self) {
         let mut issued = 0;
         loop {

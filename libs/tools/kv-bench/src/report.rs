@@ -185,7 +185,7 @@ pub struct Spread {
 }
 
 impl Spread {
-    /// Summarizes these figures, if there are any. Values that are not finite, such as a ratio to nothing, are ignored.
+    /// Summarizes these figures, if there are any. Values that are not finite, such as the result of a division by zero, are ignored.
     #[must_use]
     pub fn of(figures: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut sorted: Vec<_> = figures.into_iter().filter(|figure| figure.is_finite()).collect();
@@ -545,14 +545,14 @@ pub(crate) mod tests {
     #[test]
     fn ratios_are_taken_within_a_round() {
         let report = report();
-        // 3,000 to 1,000; 4,000 to 2,000; 4,000 to 1,000
+        // The ratios of the rounds are 3,000 to 1,000, 4,000 to 2,000, and 4,000 to 1,000.
         let expected = Spread {
             median: 3.0,
             min: 2.0,
             max: 4.0,
         };
         assert_eq!(report.series[0].ops_to_etcd, Some(expected));
-        // 1 to 2, 1 to 1 and 0.5 to 2 seconds per 1,000
+        // The CPU seconds per 1,000 operations are 1 to 2, 1 to 1, and 0.5 to 2.
         assert_eq!(
             report.series[0].cpu_to_etcd,
             Some(Spread {

@@ -147,8 +147,7 @@ fn charge(tallies: &mut [Tally], arrivals: &Arrivals, start: Instant) -> u64 {
         .map_or(0, |((), count)| count)
 }
 
-/// Checks the hot key: it must contain all acknowledged increments, and at most the ones with unknown result in
-/// addition.
+/// Checks the hot key: its count must include every acknowledged increment. It may also include those with an unknown result.
 async fn check_hot<S: Connect>(system: &S, made: u64, unsure: u64) -> anyhow::Result<()> {
     let mut client = timed(system.connect(0)).await?;
     let (number, _) = timed(client.current(HOT_KEY)).await?;

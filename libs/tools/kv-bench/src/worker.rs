@@ -104,7 +104,7 @@ impl Tally {
 #[derive(Debug, PartialEq)]
 enum OpEnd {
     Done,
-    /// The time ended before it succeeded. Only for work that repeats attempts.
+    /// The window ended before the operation succeeded. This happens only for work that retries.
     GaveUp,
 }
 
@@ -141,7 +141,7 @@ impl<S: Connect> Worker<S> {
         })
     }
 
-    /// Works until the pace ends.
+    /// Runs operations until `pace` yields no more.
     pub(crate) async fn run(mut self, pace: Pace, span: Span) -> Tally {
         while let Some(due) = pace.next().await {
             let ended = self.operation(span).await;

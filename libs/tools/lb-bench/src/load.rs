@@ -79,7 +79,7 @@ pub(crate) fn window(
         };
         serde_json::from_str(result).with_context(|| format!("wrk said: {result}"))
     };
-    // Warm-up: fills connections to the backend, caches and branch predictors after the pause.
+    // Warm-up after the pause: opens the connections to the backend, and warms caches and branch predictors.
     run(1)?;
     let before = proxy.and_then(used_sec);
     let said = run(args.seconds)?;

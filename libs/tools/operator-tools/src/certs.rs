@@ -42,11 +42,11 @@ const SERVICES: [&str; 13] = [
     "rabbitmq",
     "client",
 ];
-/// Every certificate also counts for the machine that it is on.
+/// Every certificate is also valid for these names of the local machine.
 const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 const DAY: Duration = Duration::from_hours(24);
 const AUTHORITY_DAYS: u32 = 20 * 365;
-/// Certificates count from a little earlier, for machines whose clocks are behind.
+/// Certificates are backdated by this much, for machines whose clocks are behind.
 const BACKDATED: Duration = Duration::from_hours(1);
 
 /// Make a certificate authority and a certificate for each service, or renew them
@@ -95,7 +95,7 @@ struct Ledger {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Service {
     hosts: BTreeSet<String>,
-    /// Of its certificates that are not revoked, the newest last.
+    /// The serial numbers of its unrevoked certificates, the newest last.
     serials: Vec<u64>,
 }
 
@@ -130,7 +130,7 @@ fn renew(args: &Args) -> anyhow::Result<u8> {
             &KeyPair::generate()?.serialize_pem(),
         )?;
     }
-    // It is written before the certificates, so that none exists that could not be revoked.
+    // The ledger is written before the certificates, so that every certificate that exists can be revoked.
     write_private(&ledger_file, &serde_json::to_string_pretty(&ledger)?)?;
     let (authority, certificate) = authority(&args.dir)?;
     let trusted = certificate + &ledger.revocation_list().signed_by(&authority)?.pem()?;
@@ -207,7 +207,7 @@ impl Service {
             .iter()
             .map(String::as_str)
             .chain([name])
-            // The second of each in compose.yml shares the certificate of the first.
+            // In compose.yml, the second kvfront and the second lb share the certificate of the first.
             .chain(
                 ["kvfront_2", "lb_2"]
                     .into_iter()

@@ -87,9 +87,9 @@ impl SecretSource {
         self.secret.secret.is_some()
     }
 
-    /// Gives credentials without a key that of an administrator, derived from the secret.
+    /// Adds an administrator's key, derived from the secret, to credentials that have no key.
     pub(crate) fn authorize(&self, urls: &str, credentials: &mut Credentials) -> anyhow::Result<()> {
-        // A secret that merely lies in the current folder must not reach another installation.
+        // A secret that was only found in the data folder is used for local URLs only, so that its key never reaches another installation.
         let is_local = |url: Url| url.password().is_none() && leads_here(url.host_str().unwrap_or_default().as_bytes());
         if credentials.authorization.is_none()
             && (self.is_given() || urls.split(',').all(|url| Url::parse(url).is_ok_and(is_local)))

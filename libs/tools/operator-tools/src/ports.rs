@@ -9,7 +9,7 @@ const BASE: u16 = 8_000;
 /// The port of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Port {
-    /// Its distance from the port base. The port base moves only `dronedispatch up`.
+    /// Its offset from the port base. The port base applies only to `dronedispatch up`.
     pub offset: u16,
     /// The variable that moves it in compose.yml. `None` if containers do not publish it.
     pub variable: Option<&'static str>,
@@ -23,9 +23,9 @@ pub const LB: Port = Port::published(80, "LB_PORT");
 pub const DISPATCHER: Port = Port::inside(100);
 /// Health and metrics of the simulated fleet.
 pub const DRONE: Port = Port::inside(200);
-/// The distributor. lb leads there too.
+/// The distributor. It is also reachable through lb.
 pub const DISTRIBUTOR: Port = Port::inside(300);
-/// The workflow service. lb leads there too.
+/// The workflow service. It is also reachable through lb.
 pub const WORKFLOW: Port = Port::inside(400);
 /// The KV.
 pub const KVFRONT: Port = Port::published(1_000, "KVFRONT_PORT");

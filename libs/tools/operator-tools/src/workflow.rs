@@ -19,9 +19,9 @@ use crate::{ended, run, screen};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest document.
 const DOCUMENT_MAX_BYTES: usize = 1024 * 1024;
-/// How often `watch` looks.
+/// How often `watch` polls.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
-/// How long a service may be away, and the pause between two tries.
+/// How long a service may be unavailable, and the pause between two tries.
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 /// The exit code after Ctrl-C, as shells have it.
@@ -148,7 +148,7 @@ impl Api {
         Ok(body)
     }
 
-    /// Starts a workflow. The key lets it start once, although a lost answer makes another try necessary.
+    /// Starts a workflow. The idempotency key ensures that it starts only once, even if a lost answer forces a retry.
     async fn start(&self, document: &Value) -> anyhow::Result<Value> {
         let (key, url) = (
             format!("{:032x}", rand::random::<u128>()),
@@ -202,7 +202,7 @@ impl Api {
     }
 }
 
-/// How long a service may be away, as during an upgrade.
+/// Limits the retries while a service is unavailable, as during an upgrade.
 struct Patience(Instant);
 
 impl Patience {
@@ -308,7 +308,7 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     }
 }
 
-/// Reads a document, as editors save it.
+/// Reads a workflow document, in any encoding that editors commonly use.
 fn read(file: &std::path::Path) -> anyhow::Result<Value> {
     let bytes = std::fs::read(file).with_context(|| format!("{}", file.display()))?;
     let document: Value = serde_json::from_str(&text::decode(&bytes, DOCUMENT_MAX_BYTES)?)

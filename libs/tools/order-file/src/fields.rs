@@ -55,7 +55,7 @@ impl<'a> Fields<'a> {
         meaning
     }
 
-    /// The place that a name means: `origin` or `destination`.
+    /// The end of the trip that a name stands for: `origin` or `destination`.
     pub(crate) fn end(&mut self, name: &str) -> Option<Field> {
         if let Some(known) = self.ends.get(name) {
             return *known;

@@ -102,8 +102,8 @@ pub fn read(
     wanted: &[&'static str],
     mut each: impl FnMut(u64, &Value) -> Result<(), BadLine>,
 ) -> Result<Notes, BadLine> {
-    // In text of an old code page, only letters outside ASCII are lost. Numbers are the same in all code pages. Where
-    // letters matter, `key_is_readable` checks them.
+    // Text in a legacy code page loses only its non-ASCII letters here. Numbers are the same in all code pages. Where letters matter,
+    // `key_is_readable` checks them.
     let letters = String::from_utf8_lossy(bytes);
     let is_utf8 = matches!(letters, std::borrow::Cow::Borrowed(_));
     // Lines are counted as in editors.
@@ -121,7 +121,7 @@ pub fn read(
     }
 }
 
-/// Refuses a key with lost letters, because it could equal the key of another order.
+/// Refuses a key whose letters could not all be decoded, because it could then equal the key of another order.
 fn key_is_readable(line: u64, order: &Value) -> Result<(), BadLine> {
     match order.get("idempotency_key").and_then(Value::as_str) {
         Some(key) if key.contains('\u{FFFD}') => {

@@ -12,8 +12,8 @@ pub(crate) enum Decimal {
 }
 
 impl Decimal {
-    /// The decimal sign that a number shows, if it contains only one kind of sign. `1,234` may mean more
-    /// than a thousand, but not in degrees.
+    /// The decimal sign that a number shows, if it contains only one kind of sign. In `1,234` the comma may be a thousands separator,
+    /// unless the number is in degrees.
     pub(crate) fn of(number: &str, is_degrees: bool) -> Option<Self> {
         let mut signs = number.match_indices(['.', ',']);
         let (at, sign) = signs.next()?;

@@ -67,7 +67,7 @@ impl<'a> Rows<'a> {
             if !is_any {
                 return Ok(None);
             }
-            // A quote without an end makes all further rows part of its cell.
+            // An unclosed quote makes all further rows part of its cell.
             let end = self.place().0;
             if end == self.text.len()
                 && self.record.iter().any(|cell| cell.contains('\n'))

@@ -63,8 +63,8 @@ impl Log {
     /// that the log continues in another file.
     pub fn push(&mut self, piece: &[u8], mut each: impl FnMut(Line<'_>, &[u8])) {
         if piece.is_empty() {
-            // The incomplete line may lack only its line feed. Otherwise its rest follows, or a new line that can be
-            // found behind it.
+            // The file has ended. If its incomplete last line parses, it lacks only the line feed and is counted now. Otherwise it is kept:
+            // the next file has its rest, or a new line that the parser finds behind the fragment.
             if read(self.lines.begun()) != Line::Other {
                 self.finish(each);
             }

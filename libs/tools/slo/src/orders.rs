@@ -1,4 +1,4 @@
-//! Judges orders. They show objectives that the access log cannot show.
+//! Judges orders against the objectives that cannot be checked from the access log.
 //!
 //! An order counts as soon as its result is known: it reached the required state, or its time ran out. So an order that
 //! waits for ever is bad as soon as it is late, and a new order is neither good nor bad. Orders that were cancelled
@@ -53,7 +53,7 @@ impl Order {
     }
 }
 
-/// The event that an order is for an objective. `None` if its result is not known yet or if it does not count.
+/// Converts an order to an event of an objective. `None` if its result is not known yet or if it does not count.
 pub(crate) fn judge(objective: &Objective, order: &Order, now_sec: f64) -> Option<Event> {
     let (until, max_ms) = (objective.until?, objective.max_ms?);
     let due_sec = order.timestamp + max_ms / 1_000.0;

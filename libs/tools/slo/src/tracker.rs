@@ -207,8 +207,8 @@ impl Tracker {
         self.window_sec
     }
 
-    /// The end of an objective's windows, if lines are at `now_sec`. Orders have their own time, because an old log may
-    /// be read together with current orders.
+    /// The time at which an objective's windows end: `now_sec` for requests. For orders it is the time when they were read, because an old
+    /// log may be read together with current orders.
     pub(crate) fn now_of(&self, objective: &Objective, now_sec: Option<u64>) -> u64 {
         match objective.of {
             Of::Requests => now_sec.unwrap_or(0),

@@ -70,7 +70,7 @@ fn without_times_verdicts_flip_at_exactly_the_right_line() {
             (60, Verdict::Broken),
             (100, Verdict::AtRisk),
             (134, Verdict::Kept),
-            // Likewise 2 of 300 and 2 of 267.
+            // The bad line 300 changes nothing: 2 bad lines leave a quarter of the budget from line 267 on.
         ]
     );
 }
@@ -100,14 +100,14 @@ fn with_times_a_fast_burn_in_both_windows_is_a_risk() {
 #[test]
 fn the_burn_rate_alone_flips_the_verdict() {
     let mut tracker = Tracker::new(answered(), None);
-    // A second each of 10 lines: 100,000 good ones, so that there is budget enough.
+    // 100,000 good lines, ten per second, so that there is enough budget.
     (0..100_000).for_each(|number| tracker.feed(json(number / 10, 200).as_bytes(), None));
     assert_eq!(Report::new(&tracker, None).verdict, Verdict::Kept);
-    // From second 10,000 on every line is bad. The last minute then has 590 good ones and those: n of 590 + n is 2 % from n = 13 on
-    // (12.04), but at n = 11 the second is over, and so the window has moved on: 580 good ones, of which n is 2 % from n = 12 on (11.8).
+    // From second 10,000 on, every line is bad. The last minute has 590 good lines, so 2 % would take 13 bad ones (12.04). But bad line 11
+    // begins a new second, and the window moves on. It then has 580 good lines, so 12 bad ones are enough (11.8).
     let storm: Vec<_> = (0..20).map(|number| json(10_000 + number / 10, 500)).collect();
     assert_eq!(flips(&mut tracker, storm), [(1, Verdict::Kept), (12, Verdict::AtRisk)]);
-    // It is over when the short window no longer has 2 %: 10 s after the last bad one (in second 10,001), whatever the long one says.
+    // The risk ends when the short window falls below 2 %, whatever the long one says: 10 s after the last bad line (in second 10,001).
     let calm_again = (0..200).map(|number| json(10_002 + number / 10, 200));
     assert_eq!(
         flips(&mut tracker, calm_again),
@@ -125,7 +125,7 @@ fn the_burn_rate_alone_flips_the_verdict() {
 fn a_window_forgets() {
     let mut tracker = Tracker::new(answered(), Some(100));
     let lines = (0..300).map(|number| json(number, if number < 30 { 500 } else { 200 }));
-    // Less than a hundred of 100 s: the first bad one leaves the window in second 100, the last in second 129.
+    // The window of 100 s holds at most 100 lines. The first bad one leaves it in second 100, the last in second 129.
     assert_eq!(
         flips(&mut tracker, lines),
         [
@@ -137,7 +137,7 @@ fn a_window_forgets() {
     );
     let report = Report::new(&tracker, None);
     assert_eq!((report.objectives[0].events, report.objectives[0].good), (100, 100));
-    // Seen later, less is left: nothing in the end.
+    // Later reports have fewer lines in the window, and finally none.
     let later = |sec: u64| Report::new(&tracker, Some((START_SEC + sec) * 1_000)).objectives[0].events;
     assert_eq!((later(299), later(309), later(1_000)), (100, 90, 0));
 }
@@ -241,7 +241,7 @@ fn orders_are_judged_and_the_oldest_open_one_is_told() {
     let report = Report::new(&tracker, None);
     // Orders have a time of their own.
     assert!(report.objectives[3].burn_long.is_some() && report.objectives[0].burn_long.is_none());
-    // Of 97 decided ones 95 were assigned in 40 s; the young one and the late one's end are told apart.
+    // Assignment is decided for 98 orders (not the youngest), and 96 were in time. Delivery is also undecided for the one in flight.
     let found: Vec<_> = report.objectives[3..]
         .iter()
         .map(|line| (line.events, line.good, line.p50_ms))

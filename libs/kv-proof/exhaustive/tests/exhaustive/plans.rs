@@ -18,7 +18,7 @@ pub(crate) const DELETED: Start = Start::Holding {
     without: 2,
 };
 
-/// The operations that are combined.
+/// The operations from which the configurations are built.
 fn alphabet(start: Start, own: u32, other: u32) -> [Verb; 5] {
     let there = if start == Start::Empty { other } else { FIRST_VALUE };
     [

@@ -69,7 +69,7 @@ impl Checker {
         }
     }
 
-    /// The index of the first answer that makes the history wrong. The history is wrong with the last one at the latest.
+    /// The index of the first answer that makes the history wrong. The whole history is known to be wrong, so there is one.
     fn first_wrong(&mut self, history: &[Entry], model: ModelKind, answers: &[Time]) -> usize {
         let (mut right, mut wrong) = (0, answers.len().saturating_sub(1));
         while right < wrong {

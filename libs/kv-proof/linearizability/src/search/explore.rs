@@ -1,8 +1,9 @@
 //! Wing & Gong's search with Lowe's cache, for one key.
 //!
 //! A *configuration* is a set of placed operations and the state they led to. An operation may be placed next if none of the remaining ones
-//! had returned before it was called. The search goes deeper until every certain operation is placed, and goes back where nothing fits. It
-//! remembers the configurations that led nowhere, so it tries each only once.
+//! had returned before it was called. An operation is *certain* if it has returned with a known outcome, and *optional* otherwise. The
+//! search goes deeper until every certain operation is placed, and backtracks where nothing fits. It remembers the configurations that led
+//! nowhere, so it tries each only once.
 //!
 //! Four rules keep the search short. Each is justified where it is applied: operations that change nothing are placed as soon as they fit;
 //! optional ones are placed only if the next operation notices; of equal operations only one is tried; a value that is still needed is not
@@ -206,8 +207,8 @@ impl Explorer {
         false
     }
 
-    /// Places the operations that fit, change nothing and never will, and collects the other certain operations that can come next in
-    /// `open`. Returns true if one of them can no longer be explained.
+    /// Places the operations that fit here and can never change the state. Collects in `open` the other certain operations that can come
+    /// next. Returns true if one of those can no longer be explained.
     ///
     /// Placing these operations at once loses nothing. Take an order that places one of them later, and move it to here. The states stay
     /// the same, and no operation that it passes had returned before it was called.
@@ -241,7 +242,7 @@ impl Explorer {
         let open = self.open.iter().map(|&step| &steps.all[step as usize]);
         let first_return = open.map(|step| step.entry.returned).min().unwrap_or(NEVER);
         let unseen = self.open.iter().find(|&&step| steps.all[step as usize].unseen).copied();
-        // If any blind write comes next, the unseen ones can be placed before it.
+        // Unseen writes can be placed just before any blind write. So while one can come next, no other blind write needs to be tried.
         let blind_too = unseen.is_none();
         self.choose_optional(steps, state, first_return, blind_too);
         self.choose_certain(steps, state, first_return, blind_too);
@@ -289,11 +290,11 @@ impl Explorer {
 
     /// Adds the optional operations that the next operation would notice.
     ///
-    /// Among the orders that explain the rest from here, take those with the fewest optional operations, and of these one that has them as
+    /// Consider the orders that explain the remaining operations with the fewest optional ones. Take one that places the optional ones as
     /// late as possible. Assume that it begins with an optional operation P. Some operation X follows directly, otherwise P would not be
     /// needed. Without P, X would be impossible or would lead to a worse state, and swapping P and X would give another result. Otherwise P
-    /// could be left out or come later. X can also come next already, because P had not returned before anything. So P has to be tried only
-    /// if there is such an X.
+    /// could be left out or come later. X can also come next already, because P never returned and so cannot be a required predecessor of
+    /// X. So P has to be tried only if there is such an X.
     fn choose_optional(&mut self, steps: &Steps, state: State, first_return: Time, blind_too: bool) {
         let first = self.choices.len();
         let mut step = steps.following(steps.optional_head());

@@ -2,7 +2,7 @@
 
 use crate::history::{Entry, ModelKind, Op};
 
-/// How a certain operation depends on the key's fence. Once the fence is higher than the operation's, it can no longer be placed.
+/// How a certain operation depends on the key's fence. The operation can no longer be placed once the key's fence exceeds its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FenceUse {
     /// It raised the fence, or kept it.
@@ -12,7 +12,7 @@ pub(super) enum FenceUse {
 }
 
 impl FenceUse {
-    /// The use of the fence by an operation, and the fence.
+    /// How the operation depends on the key's fence, and the fence value involved.
     pub(super) fn of(entry: &Entry) -> Option<(Self, u64)> {
         if !entry.is_certain() {
             return None;

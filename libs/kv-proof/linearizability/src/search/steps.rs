@@ -22,7 +22,7 @@ pub(super) struct Step {
     pub(super) unseen: bool,
     /// No other operation names the value that it writes. All such values are equivalent.
     anonymous: bool,
-    /// From when on the value that it writes may expire.
+    /// The earliest time at which the value that it writes may expire.
     ends: Time,
     /// The value that must be there before it, if this is certain.
     needs: u32,
@@ -53,7 +53,7 @@ pub(super) struct Steps {
     makers: Vec<u32>,
     /// For each value: how many operations name it other than by writing it.
     named: Vec<u32>,
-    /// For each value: from when on it may expire.
+    /// For each value: the earliest time at which it may expire.
     ends: Vec<Time>,
     fences: Fences,
     /// The set of placed steps.
@@ -71,7 +71,7 @@ impl Steps {
         self.ends.resize(numbers, NEVER);
         for certain in [true, false] {
             for (place, entry) in (0_u32..).zip(history) {
-                // An operation without an answer that can change nothing gives no information.
+                // Skip unanswered operations that cannot change the state: they give no information.
                 if entry.is_certain() == certain && (certain || !changes_nothing(entry)) {
                     self.push(place, entry);
                 }
@@ -335,7 +335,7 @@ impl Steps {
         }
     }
 
-    /// True if placing `step`, which leads from one state to the other, cannot succeed.
+    /// True if placing `step`, which changes the state from `from` to `to`, makes a remaining operation impossible.
     pub(super) fn spoils(&self, step: usize, from: State, to: State) -> bool {
         self.loses_a_needed_value(step, from, to) || self.fences.are_passed(self.all[step].fence_use, to.fence)
     }
@@ -358,15 +358,15 @@ impl Steps {
         !self.needed.iter().zip(&self.makers).skip(1).all(made)
     }
 
-    /// True for an operation whose value to remove is neither in `state` nor can be written again.
+    /// True if the step has nothing left to remove: its value is not in `state`, and no remaining operation can write it again.
     pub(super) fn is_spent(&self, step: usize, state: State) -> bool {
         let removes = self.all[step].removes;
         removes != NO_VALUE && self.makers[removes as usize] == 0 && self.values.number_of(state.value) != removes
     }
 
-    /// True if two steps that can both come next can take each other's place in every order from here on. They must be equal, except for
-    /// values that no operation distinguishes and whose expiry is equivalent: it has begun for both, or they have the same. No remaining
-    /// operation returns before `first_return`.
+    /// True if two steps that can both come next are interchangeable in every order from here on. They must be equal, or differ only in
+    /// values that no operation names. Such values must have the same earliest expiry time, or both times must be at or before
+    /// `first_return`. No remaining operation returns before `first_return`.
     pub(super) fn are_alike(&self, a: u32, b: u32, first_return: Time) -> bool {
         let (a, b) = (&self.all[a as usize], &self.all[b as usize]);
         let ends_alike = a.ends == b.ends || a.ends.max(b.ends) <= first_return;

@@ -20,8 +20,8 @@ const ATTEMPT_BUDGET_STEPS: u64 = 1_000_000;
 
 /// A short history of one key that is also wrong, and that proves the whole history wrong.
 ///
-/// It consists of operations of `history`, but some have less of an answer: an operation whose answer came after the mistake is pending,
-/// and a CAS may have become a plain write of its new value. A history that is correct or could not be decided is returned unchanged.
+/// It consists of operations of `history`, but some are weakened: an operation whose answer came after the mistake is pending, and a CAS
+/// may have become a plain write of its new value. A history that is correct or could not be decided is returned unchanged.
 #[must_use]
 pub fn shrink(history: &[Entry]) -> Vec<Entry> {
     let mut checker = Checker::with_budget(ATTEMPT_BUDGET_STEPS);
@@ -93,8 +93,8 @@ impl Shrinking {
         }
     }
 
-    /// Turns swaps into writes, because a register that swapped has also written. The expected value is then no longer needed, and its
-    /// write can be removed.
+    /// Turns each successful CAS into a plain write of its new value. The expected value is then no longer needed, so the write of that
+    /// value can be removed.
     fn relax(&mut self) {
         for place in 0..self.shortest.len() {
             if let Op::Cas {
@@ -114,9 +114,9 @@ impl Shrinking {
 /// The history without those operations in `range` that can be removed safely.
 ///
 /// Operations that change nothing can always be removed. So can operations whose value no other operation names: nobody can have noticed
-/// them (see `Steps::drop_useless_options`), except for a vague failure while the value was there. In the history of a lock, all operations
-/// that name the same token are removed together. For everybody else the lock is then free where it was held. Only a client that was
-/// refused the lock at that time would notice.
+/// them (see `Steps::drop_useless_options`), unless an operation failed while the value was there and did not say what it found. In the
+/// history of a lock, all operations that name the same token are removed together. For everybody else the lock is then free where it was
+/// held. Only a client that was refused the lock at that time would notice.
 fn without(history: &[Entry], range: Range<usize>, model: ModelKind) -> Vec<Entry> {
     let mut left: Vec<(usize, Entry)> = history.iter().copied().enumerate().collect();
     left.retain(|(place, entry)| !(range.contains(place) && changes_nothing(entry)));
@@ -156,7 +156,7 @@ fn leave_out_unnamed(left: &mut Vec<(usize, Entry)>, range: &Range<usize>) {
         Op::Write(made) | Op::Cas { new: made, .. } => {
             !names.contains(&made) && !is_noticed(entry.called, gone_by(entry, &blind), &vague_failures)
         }
-        // Nothing wrote the value that expires, or no operation would notice its absence.
+        // An expiry can be removed if nothing wrote its value, or if no operation would notice that the value is gone.
         Op::End(value) => {
             let looked = names.contains(&None) || is_noticed(entry.called, NEVER, &vague_failures);
             !makers.contains(&Some(value)) || !looked

@@ -25,7 +25,7 @@ pub(super) struct Layout {
     pub(super) lanes: Vec<Lane>,
     /// For each entry: its lane.
     pub(super) lane_of: Vec<usize>,
-    /// At the same time, calls come before answers: such operations overlap.
+    /// Among events with equal times, calls come before answers, because such operations count as overlapping.
     pub(super) events: Vec<Event>,
 }
 
@@ -38,7 +38,7 @@ impl Layout {
             let nobody = matches!(entry.op, Op::End(_));
             let client = (nobody, if nobody { 0 } else { entry.client });
             let free_from = by_client.entry(client).or_default();
-            // An expiry has no duration in its lane. It only marks the moment from which on it may happen.
+            // An expiry has no duration in its lane. It only marks the earliest moment at which it may happen.
             let until = if nobody { entry.called } else { entry.returned };
             let lane = free_from.iter().position(|&free| free != NEVER && free < entry.called);
             let lane = lane.unwrap_or_else(|| {

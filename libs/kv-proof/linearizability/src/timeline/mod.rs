@@ -15,7 +15,7 @@ use crate::history::{Entry, NEVER};
 use crate::search::Checker;
 use crate::violation::{Violation, ViolationKind};
 
-/// Budget of the search for what to mark. A drawing is not worth more.
+/// The budget of the search that finds the answer to mark. It is small, because the result only serves a drawing.
 const MARK_BUDGET_STEPS: u64 = 1_000_000;
 
 /// Most rows of a violation that are shown: a few screens.

@@ -140,7 +140,7 @@ fn draw_bar(body: &mut String, picture: &Picture, entry: usize, (from, until, y)
         (_, true) => "bar open",
         _ => "bar",
     };
-    // An expiry is a moment from which on it may happen, not a duration.
+    // An expiry has no duration. It only marks the earliest moment at which it may happen.
     let width = if is_end {
         BAR / 2
     } else {

@@ -66,7 +66,7 @@ impl Machine {
                     swap(self, *new);
                 }
             }
-            // This is meant as a CAS that fails. If it finds the expected value, it does not fail.
+            // Only reports the current value. If that is the expected one, the CAS would not have failed.
             Op::CasMissed { found, .. } => *found = self.value,
             other => panic!("{other:?} changes nothing"),
         }

@@ -5,8 +5,8 @@ use linearizability::{Entry, NEVER, Op, ViolationKind, check, shrink};
 use crate::brute::{explained, judged};
 use crate::workload::{LOCK, REGISTER, Workload, with_a_lie};
 
-/// Shrinking never makes a correct history wrong. The test shrinks wrong histories: the result must be wrong for a checker that tries every
-/// order, and its beginnings up to any answer must not be wrong where those of the original were correct.
+/// Shrinks histories with one changed answer. A history that is still correct must stay unchanged. A wrong one must stay wrong and must not
+/// grow. Results of up to six operations are also checked by trying every order.
 #[test]
 fn what_is_left_is_wrong_and_shows_the_whole_to_be() {
     let kinds = [

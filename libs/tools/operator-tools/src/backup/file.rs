@@ -63,7 +63,7 @@ impl Writer {
     pub(super) fn add(&mut self, items: &[ExportItem]) -> anyhow::Result<()> {
         let mut lines = String::new();
         for item in items {
-            // In JSON, line breaks stand only between tokens.
+            // Replacing line breaks is safe: JSON allows them only between tokens.
             let line = serde_json::to_string(item)?.replace('\n', " ");
             self.trailer.add(line.as_bytes());
             lines.extend([&line, "\n"]);

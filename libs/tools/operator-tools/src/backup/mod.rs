@@ -49,7 +49,7 @@ impl Args {
         let url = self.port_base.url(self.url.as_deref(), ports::KVFRONT)?;
         let mut credentials = self.client.credentials()?;
         let authorized = self.source.authorize(&url, &mut credentials);
-        // An open installation has no secret.
+        // A missing secret is an error only if one was specified, because an open installation has none.
         if self.source.is_given() {
             authorized?;
         }
@@ -105,7 +105,7 @@ async fn save(args: &Args) -> anyhow::Result<String> {
     let removes_orders = patiently(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES)).await?.is_some();
     while let Some(after) = next {
         if removes_orders {
-            // A KV that takes no writes removes nothing either, and needs its backup all the more.
+            // A failure is ignored: a KV that accepts no writes cannot remove orders either, and the backup must still run.
             let _ = kv
                 .put_with(
                     BACKUP_RUNNING,
@@ -128,7 +128,7 @@ async fn save(args: &Args) -> anyhow::Result<String> {
     Ok(format!("saved {progress}"))
 }
 
-/// Repeats a call while the KV is away.
+/// Retries a call while the KV is unavailable.
 async fn patiently<T, Call: Future<Output = Result<T, KvError>>>(call: impl Fn() -> Call) -> Result<T, KvError> {
     let begun = Instant::now();
     loop {

@@ -111,7 +111,8 @@ async fn write(kv: &Kv, batch: &[ExportItem]) -> Result<usize, KvError> {
     Ok(keys)
 }
 
-/// The `open:` entry of an open order. The backup lacks it if the order ended between the two reads, and no dispatcher would find the order.
+/// Rebuilds the `open:` entry of an open order. The backup lacks the entry if the order ended between the reads of the order and of the
+/// entry. Without it, no dispatcher would find the order.
 fn open_entry(item: &ExportItem) -> Option<BatchOp> {
     #[derive(Deserialize)]
     struct Order {

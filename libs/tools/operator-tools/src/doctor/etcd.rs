@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::finding::Finding;
 
-/// The share of the quota from which it is worth a hint.
+/// `doctor` gives a hint once the database uses this share of its quota.
 const QUOTA_HINT_PCT: u64 = 80;
 const MAKE_ROOM: &str = "compact and defragment it, and give it --auto-compaction-retention (docs/etcd.md)";
 

@@ -54,7 +54,7 @@ impl Project {
         folders.sort_unstable();
         folders.dedup();
         if folders.is_empty() {
-            // Volumes do not contain the folder that they belong to.
+            // A volume does not record which folder it was created from.
             let kept = volumes(name);
             let found = format!(
                 "{name:?} has {} volumes and no containers: of this folder, or of another of the same name",

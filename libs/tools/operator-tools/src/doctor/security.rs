@@ -57,7 +57,7 @@ pub(super) fn examine(data_dir: &Path, tls: &TlsArgs, containers: &[Container]) 
     findings
 }
 
-/// A finding if every user of this machine can read the file, through all folders above it.
+/// A finding if every user of this machine can read the file and can traverse all folders above it.
 fn readable(path: &Path) -> Option<Finding> {
     let real = path.canonicalize().ok()?;
     let others_may = |path: &Path, bit: u32| path.metadata().is_ok_and(|about| about.permissions().mode() & bit != 0);
@@ -111,7 +111,7 @@ fn default_passwords(containers: &[Container]) -> Vec<Finding> {
             .iter()
             .any(|container| container.service == service && machine::is_public(container))
     };
-    // RabbitMQ keeps a changed password in its volume, so a client's setting says more than its own.
+    // RabbitMQ keeps a changed password in its volume, so its own variable may be out of date. Check a client's setting instead.
     for (server, client) in [("rabbitmq", "dispatcher"), ("grafana", "grafana")] {
         if let Some(client) = containers
             .iter()
@@ -138,7 +138,7 @@ fn default_passwords(containers: &[Container]) -> Vec<Finding> {
         .collect()
 }
 
-/// A finding about the services that other machines can reach, and that answer a stranger.
+/// A finding about the services that other machines can reach, and that answer requests without a key.
 pub(super) async fn open_ports(host: &str, running: &[(&str, u16)]) -> Option<Finding> {
     let stranger = gateway::client(&Credentials::default(), ASK_TIMEOUT);
     let tables = ["tcp", "tcp6"].map(|name| std::fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default());

@@ -31,7 +31,7 @@ struct Service {
 
 const KVSTORES: [&str; 3] = ["kvstore_a", "kvstore_b", "kvstore_c"];
 
-/// Containers that stand in for another one.
+/// The second instances of kvfront and lb, which take over if the first one fails.
 const SECONDS: [&str; 2] = ["kvfront_2", "lb_2"];
 
 /// Sorted so that each service comes after those it needs, because their problems explain its own.

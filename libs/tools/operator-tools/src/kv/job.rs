@@ -24,7 +24,7 @@ use tokio::time::timeout;
 const PASSED_ON: [Signal; 5] = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::TSTP];
 /// Most signals that wait to be forwarded.
 const SIGNALS_WAITING: usize = 16;
-/// The system does not suspend a process that nobody could wake. In that case it continues after this time.
+/// The kernel does not suspend a process that no shell could resume. In that case this process continues after this time.
 const SUSPENDED_WITHIN: Duration = Duration::from_millis(200);
 
 /// A running command and all processes that it has started.
@@ -108,7 +108,7 @@ impl Job {
     /// waits for [`Job::wake`].
     pub(super) async fn sleep(&mut self, stopped_by: i32) -> io::Result<bool> {
         let Some(terminal) = &mut self.terminal else {
-            // Only the process that stopped the command can continue it.
+            // There is no terminal, so continuing the command is left to the process that stopped it.
             return Ok(false);
         };
         let asked = [Signal::TTIN, Signal::TTOU].map(Signal::as_raw).contains(&stopped_by);

@@ -176,7 +176,7 @@ struct LockHolder {
     ending: Option<Ending>,
 }
 
-/// How far the end of the command's processes has come: first SIGTERM, later SIGKILL.
+/// The progress of terminating the command's processes: first SIGTERM, later SIGKILL.
 struct Ending {
     ask_at: Instant,
     is_asked: bool,

@@ -74,7 +74,7 @@ pub(super) fn logs(from_now: bool, follow: bool, sender: PieceSender) -> anyhow:
         };
         let since_ms = if from_now { system_clock()() } else { 0 };
         follow_on(ask, LogPositions::since(since_ms), PAUSE, &sender);
-        // The receiver may be gone, and another child may have started since then.
+        // Kill the last child here too: it may have been started after the receiver was dropped.
         let _ = lock(&child).kill();
     });
     tokio::spawn(async move {

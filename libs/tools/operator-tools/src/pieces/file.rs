@@ -23,8 +23,8 @@ use super::{PieceSender, copy};
 
 /// Bytes at a file's beginning, and before the current position, by which a file is recognized.
 const MARK_BYTES: usize = 4 << 10;
-/// A file that is written again is waited for while it grows. After this many checks without growth it counts as
-/// another log.
+/// The reader waits for a file that is being rewritten as long as it grows. After this many checks without growth, the file counts as a
+/// different log.
 const LOOKS_WITHOUT_GROWTH: u32 = 10;
 /// How many of the newest files beside the log are checked as possible copies.
 const COPIES_MAX: usize = 3;
@@ -142,7 +142,7 @@ impl<'a> LogFile<'a> {
         false
     }
 
-    /// Whether a file that is written again may reach its old length. An empty file may take any time.
+    /// Whether a file that is being rewritten may still reach its old length. There is no time limit while it is empty.
     fn is_growing(&mut self, len: u64) -> bool {
         let looks = match self.anew {
             Some((before, looks)) if before == len && len > 0 => looks + 1,

@@ -93,7 +93,7 @@ pub fn main(args: &Args) -> ExitCode {
 
 /// What the requests share.
 struct Receiver {
-    /// Of the webhooks. Calls of workflows are not signed.
+    /// The secret that signs webhooks. Calls of workflows are not signed.
     secret: Option<String>,
     delay: Duration,
     lose_answers: f64,
@@ -103,10 +103,10 @@ struct Receiver {
     closed: Shutdown,
 }
 
-/// What came under one id.
+/// The arrivals of one message id.
 #[derive(Debug, Clone, Copy)]
 struct Arrivals {
-    /// As how many-th it came first
+    /// The position of this id among all ids, in order of first arrival.
     number: usize,
     count: u32,
 }
@@ -199,7 +199,7 @@ async fn take(
     }
     tokio::time::sleep(receiver.delay).await;
     if is_lost {
-        // The body breaks off, and with it the connection.
+        // The body fails in mid-stream, which breaks the connection.
         let broken = futures_util::stream::iter([Err::<String, _>(std::io::Error::other("lost on purpose"))]);
         return Body::from_stream(broken).into_response();
     }

@@ -9,7 +9,7 @@ use crate::gateway::Gateway;
 /// The name under which it registers for webhooks.
 const NAME: &str = "receive";
 
-/// What ends a registration.
+/// The request that ends a registration.
 pub(super) struct Registration {
     lb: Gateway,
     method: Method,
@@ -43,7 +43,7 @@ pub(super) async fn of_webhooks(
         None => lb.call(Method::POST, &format!("{api}/register"), &body).await?,
         Some(old) => {
             let old = format!("{api}/{}", old["destination_id"].as_str().unwrap_or_default());
-            // The old secret is known to nobody any more.
+            // The secret of the earlier run was not kept, so get a new one.
             let rotated = lb
                 .call(Method::POST, &format!("{old}/rotate-secret"), &Value::Null)
                 .await?;

@@ -109,7 +109,7 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     }
 }
 
-/// Redraws after each look and each key, until the user quits. Keys work while a service keeps a look waiting.
+/// Redraws after each poll and each key press, until the user quits. Keys still work while a poll waits for a slow service.
 async fn interact(
     mut terminal: Terminal,
     collector: &Collector,

@@ -1,4 +1,4 @@
-//! The terminal while `top` has it: raw keys, a screen of its own, and colours.
+//! Controls the terminal while `top` runs: raw mode, the alternate screen, and colours.
 
 use std::io::{self, Write as _};
 
@@ -87,7 +87,7 @@ impl Drop for Terminal {
     }
 }
 
-/// A word, in the page's colour for it if it is a status.
+/// Colours a status word as the web dashboard does. Other words are unchanged.
 fn coloured(word: &str) -> String {
     let colour = match word.trim_end_matches([' ', ',']) {
         "delivered" | "done" | "idle" | "up" => Color::DarkGreen,

@@ -16,7 +16,7 @@ const LENGTH: Duration = Duration::from_secs(60);
 pub(super) struct RateWindow(VecDeque<(Instant, Snapshot)>);
 
 impl RateWindow {
-    /// Adds a snapshot that was taken `at`, and returns its figures with so many orders.
+    /// Adds a snapshot that was taken `at`, and returns its figures with up to `orders` orders listed.
     pub(super) fn add(&mut self, at: Instant, snapshot: &Snapshot, orders: usize) -> Dashboard {
         while self.0.get(1).is_some_and(|(then, _)| at - *then >= LENGTH) {
             self.0.pop_front();
@@ -37,7 +37,7 @@ impl RateWindow {
     }
 }
 
-/// Whether `earlier` has every counter that `now` has, from the same life of lb.
+/// Whether `earlier` has every counter that `now` has, and lb's request count has not been reset by a restart.
 fn is_comparable(earlier: &Snapshot, now: &Snapshot) -> bool {
     let has_traffic = now
         .traffic
