@@ -13,7 +13,7 @@ const DRONES_MAX: usize = 10_000;
 /// Most orders.
 pub(crate) const ORDERS_MAX: usize = 1_000_000;
 
-/// Orders at random unless a number or hours are given.
+/// The number of random orders, unless a number or `--hours` is given.
 const ORDERS: usize = 12_000;
 
 /// Drones unless a number or a benchmark file says otherwise.
@@ -184,14 +184,14 @@ pub enum Battery {
 }
 
 impl Args {
-    /// The world that is asked for, with orders at random.
+    /// The world that the settings describe, with random orders.
     #[must_use]
     pub fn reference(&self, seed: u64) -> Reference {
         let (arrivals, orders) = match self.orders {
             Orders::Random(arrivals, orders) => (arrivals, orders),
             Orders::File(_) => (Arrivals::Poisson, ORDERS),
         };
-        // Hours end the orders, so the default number does not.
+        // With `--hours`, the default number of orders does not limit the run.
         let is_ended_by_hours = self.hours.is_some() && orders == ORDERS;
         Reference {
             square_km: self.square_km,
@@ -213,7 +213,7 @@ impl Args {
     /// Checks settings that depend on each other.
     ///
     /// # Errors
-    /// Names both.
+    /// If two settings conflict. The message names both.
     pub fn validate(&self, is_benchmark: bool) -> anyhow::Result<()> {
         let is_solution = self.routes.is_some() || self.check.is_some();
         if is_solution && !is_benchmark {
@@ -283,7 +283,7 @@ fn size(text: &str) -> Result<f64, String> {
     up_to(text, SIZE_MAX)
 }
 
-/// What an order costs that nobody takes: no swap saves as much.
+/// The largest accepted swap gain, in minutes. It equals the cost of an unassigned order, which is more than any swap saves.
 const GAIN_MAX_MIN: f64 = 10_000.0;
 
 fn gain(text: &str) -> Result<f64, String> {
