@@ -1,6 +1,7 @@
-//! How long a plan of the dispatcher takes, from its records to its pairs: `cargo bench -p dispatcher --bench plan`.
+//! Measures how long the dispatcher takes to plan, from records to assignments: `cargo bench -p dispatcher --bench plan`.
 //!
-//! Places spread evenly over the city, three classes, full batteries; wall-clock, least and median of several plans.
+//! Places are spread evenly over the city, and drones have three classes and full batteries. The output is the minimum and the median
+//! wall-clock time of several plans.
 
 #![expect(clippy::print_stdout, reason = "the result of a measurement")]
 
@@ -18,7 +19,7 @@ use domain::zones::ZonesConfig;
 
 const PLANS: usize = 7;
 
-/// The documented defaults, of a fleet that ticks every 0.375 s and whose size nobody changes.
+/// The documented defaults, with a tick of 0.375 s and without autoscaling.
 fn rules(looked_at: usize, swaps_max: u32) -> Rules {
     let config = service::settings::try_parse_from::<Config>(["dispatcher", "--drone-tick-sec", "0.375"]);
     let config = config.expect("every other setting has a default");
@@ -41,7 +42,7 @@ fn place(number: usize) -> Point {
     )
 }
 
-/// `waiting` orders that wait, and `fleet` drones of which `fetching` fly to the pick-up of one and `loaded` have one on board.
+/// Measures one case: `waiting` pending orders and `fleet` drones. Of the drones, `fetching` fly to a pick-up and `loaded` carry a parcel.
 fn case(name: &str, waiting: usize, fleet: usize, (fetching, loaded): (usize, usize), rules: &Rules) {
     let zones = ZonesConfig::rome(2, 2).expect("a grid that there is");
     let order = |number: usize| {

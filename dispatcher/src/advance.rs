@@ -1,4 +1,4 @@
-//! How far a delivery has come, from its record and the place of its drone. A pure function.
+//! Computes a delivery's progress from its record and its drone's position. A pure function.
 //!
 //! The answer is the record after every transition that the drone's place justifies, each one allowed by the delivery's state machine. Without
 //! progress the delivery stays as it is.
@@ -59,7 +59,7 @@ mod tests {
             (DeliveryStatus::InFlight, vec![DeliveryInFlight])
         );
         assert_eq!(step(&flying, HERE, true, 0.02, 3.0), None);
-        // The destination on the way to the origin means nothing.
+        // Passing the destination on the way to the origin is not an arrival.
         assert_eq!(step(&flying, flying.destination, true, 0.02, 3.0), None);
         let (loaded, events) = step(&flying, ORIGIN, true, 0.02, 3.0).unwrap();
         assert_eq!((loaded.picked_up_at, events), (Some(3.0), vec![DeliveryPickedUp]));

@@ -35,7 +35,7 @@ impl Topics {
     }
 }
 
-/// Where messages come from, and who records that they do.
+/// A topic to consume, and the tracer that records its messages.
 pub(crate) struct Source {
     bus: Arc<dyn Bus>,
     topic: Topic,
@@ -47,7 +47,7 @@ impl Source {
         Self { bus, topic, tracer }
     }
 
-    /// Takes note of a message on behalf of whoever published it.
+    /// Runs `note` in a consumer span of the publisher's trace.
     fn on_behalf(&self, context: &Context, note: impl FnOnce()) {
         let scope = Scope::new(context.clone(), &self.tracer);
         let mut span = scope.span(Kind::Consumer, || format!("process {}", self.topic));
@@ -65,7 +65,7 @@ pub(crate) async fn consume_orders(source: Source, inbox: Arc<Inbox>, beat: Hear
     .await;
 }
 
-/// Notes drones that have got somewhere.
+/// Notes drones that have started to move or have arrived.
 pub(crate) async fn consume_updates(
     source: Source,
     inbox: Arc<Inbox>,
@@ -81,7 +81,7 @@ pub(crate) async fn consume_updates(
     .await;
 }
 
-/// Takes messages until told to stop. A broker that is away is no trouble: the loop is alive, and sweeps do without it.
+/// Consumes messages until shutdown. The loop stays healthy while the broker is down, because sweeps work without the broker.
 async fn consume<T: DeserializeOwned>(source: Source, beat: Heartbeat, shutdown: Shutdown, mut note: impl FnMut(T)) {
     beat.ok();
     let mut subscription = tokio::select! {
@@ -118,8 +118,7 @@ async fn consume<T: DeserializeOwned>(source: Source, beat: Heartbeat, shutdown:
     }
 }
 
-/// Publishes what has happened. A message that cannot be published is logged and counted, never waited for: gateways look into
-/// the KV anyway.
+/// Publishes status messages. A failed publish is logged and counted but not retried, because gateways also read the KV.
 pub(crate) async fn publish_status(
     bus: Arc<dyn Bus>,
     topic: Topic,

@@ -1,7 +1,7 @@
 //! A forecast of the queues at the charge points: when each drone will be charged, and where another one would be charged soonest.
 //!
-//! Drones are served as [`domain::chargers`] has it, those under way in the order in which they will arrive (list scheduling). With
-//! `CHARGER_SLOTS=0` nobody waits. The forecast reserves nothing, and each round makes a new one.
+//! Drones are served by the rules of [`domain::chargers`]. Drones still under way are served in order of arrival (list scheduling). With
+//! `CHARGER_SLOTS=0` no drone waits. The forecast reserves nothing, and each round makes a new one.
 
 use std::collections::HashMap;
 
@@ -17,16 +17,16 @@ use crate::rules::Rules;
 pub struct Chargers<'a> {
     zones: &'a ZonesConfig,
     rules: &'a Rules,
-    /// For each zone, when each of its slots is free. Empty with as many slots as are needed.
+    /// For each zone, when each of its slots is free. Empty if slots are unlimited.
     free_at: Vec<Vec<f64>>,
-    /// For each zone, how many drones charge or are to charge there, those that can wait too. Empty with as many slots as are needed.
+    /// For each zone, how many drones charge there or were sent there, including those that can wait. Empty if slots are unlimited.
     sent: Vec<usize>,
-    /// When each drone that charges where slots are scarce will have `FULL_AFTER`.
+    /// When each charging drone will reach `FULL_AFTER`. Empty if slots are unlimited.
     charged_at: HashMap<&'a str, f64>,
 }
 
 impl<'a> Chargers<'a> {
-    /// The queues as the drones that charge, or are on their way to, will make them.
+    /// Forecasts the queues from the drones that charge or are on their way to a charge point.
     #[must_use]
     pub fn new(drones: &[&'a Drone], zones: &'a ZonesConfig, rules: &'a Rules) -> Self {
         let slots = if rules.charger_slots == 0 { 0 } else { zones.zones.len() };
@@ -51,7 +51,7 @@ impl<'a> Chargers<'a> {
                 (drone, at, self.flight_min(drone, at))
             })
             .collect();
-        // Drones at a charge point are served in the order of their arrival. One without a time of arrival has just come, and is the last.
+        // Drones at a charge point are served in order of arrival. A drone without an arrival time has just come, so it is last.
         let since = |drone: &Drone| drone.charge_since.unwrap_or(f64::INFINITY);
         coming.sort_by(|(a, _, a_min), (b, _, b_min)| {
             (a_min.total_cmp(b_min)).then_with(|| by_turn((a, since(a)), (b, since(b))))
@@ -68,7 +68,7 @@ impl<'a> Chargers<'a> {
         }
     }
 
-    /// How long `drone`, already sent to charge, waits for its slot beside the way and the charging.
+    /// How long `drone`, already sent to charge, waits for a slot. Flight time and charging time are not included.
     #[must_use]
     pub fn waits_min(&self, drone: &Drone) -> f64 {
         let Some(charged_at) = self.charged_at.get(drone.id.as_str()) else {
@@ -79,7 +79,7 @@ impl<'a> Chargers<'a> {
         (charged_at - self.flight_min(drone, at) - charging_min).max(0.0)
     }
 
-    /// How long one that comes to the charge point `at` in `arrival_min` waits there.
+    /// How long a drone waits at the charge point `at` if it arrives in `arrival_min`.
     #[must_use]
     pub fn wait_min(&self, at: Point, arrival_min: f64) -> f64 {
         let slots = self.zones.nearest_zone(at).and_then(|(zone, _)| self.free_at.get(zone));
@@ -87,8 +87,8 @@ impl<'a> Chargers<'a> {
         first.map_or(0.0, |free_at| (free_at - arrival_min).max(0.0))
     }
 
-    /// The charge point at which `drone` has its charge soonest, of those it reaches; it counts there from now on. `None` when that is the
-    /// nearest one.
+    /// Picks the reachable charge point where `drone` is charged soonest, and adds the drone to its queue. Returns `None` if that is the
+    /// nearest charge point.
     pub fn send(&mut self, drone: &Drone) -> Option<Point> {
         let (nearest, _) = self.zones.nearest_charge(drone.pos)?;
         if self.free_at.is_empty() {
@@ -111,12 +111,12 @@ impl<'a> Chargers<'a> {
         (best.0 != nearest).then_some(best.0)
     }
 
-    /// `drone` will charge at `at`.
+    /// Adds `drone` to the queue of the charge point `at`.
     pub fn add(&mut self, drone: &Drone, at: Point) {
         self.book(at, self.flight_min(drone, at), self.left_pct(drone, at));
     }
 
-    /// Whether `drone`, which only tops up, finds a slot at the charge point nearest to it; it counts there from now on.
+    /// Whether the nearest charge point has a spare slot for `drone` to top up. If so, the slot counts as taken from now on.
     pub fn spare(&mut self, drone: &Drone) -> bool {
         let Some((zone, _)) = self.zones.nearest_zone(drone.pos) else {
             return false;
@@ -136,7 +136,7 @@ impl<'a> Chargers<'a> {
         }
     }
 
-    /// Takes the slot that is free first; when the drone has its charge.
+    /// Books the slot that is free first. Returns when the drone will be charged.
     fn book(&mut self, at: Point, arrival_min: f64, battery_pct: f64) -> f64 {
         self.note_sent(at);
         let charging_min = self.charging_min(battery_pct);
@@ -153,7 +153,7 @@ impl<'a> Chargers<'a> {
         self.way_km(drone, at) / self.rules.pace.km_per_min(drone.kind)
     }
 
-    /// Its battery when it comes to `at`.
+    /// The drone's battery on arrival at `at`.
     fn left_pct(&self, drone: &Drone, at: Point) -> f64 {
         (drone.battery - self.way_km(drone, at) * self.rules.energy.battery_per_km).max(0.0)
     }
@@ -163,7 +163,7 @@ impl<'a> Chargers<'a> {
     }
 
     fn way_km(&self, drone: &Drone, at: Point) -> f64 {
-        // A drone stands a few metres beside the plug, and charges there.
+        // A drone within a few metres of the charge point charges where it stands.
         if drone.pos.is_at_charge(at) {
             0.0
         } else {
@@ -172,8 +172,8 @@ impl<'a> Chargers<'a> {
     }
 }
 
-/// Whether the battery of `drone` takes it to `charge` with the safety margin to spare. The nearest charge point counts as reached: there is no
-/// better one.
+/// Whether `drone` can reach `charge` and keep the safety margin. The nearest charge point always counts as reachable, because the drone
+/// has no better choice.
 #[must_use]
 pub fn reaches(drone: &Drone, charge: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
     let nearest = zones.nearest_charge(drone.pos);
@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(sent(1, &queue, 60.0), Some(zones.zones[2].charge));
         assert_eq!(sent(0, &queue, 60.0), None);
         assert_eq!(sent(1, &queue, 15.0), None, "the other one is beyond its battery");
-        // Those who are sent in the same round count.
+        // Drones sent earlier in the same round are counted.
         let rules = with_slots(1);
         let mut chargers = Chargers::new(&[], &zones, &rules);
         let goals: Vec<Option<Point>> = (1..=9)

@@ -3,17 +3,17 @@
 //! **Low battery.** An idle drone goes to charge at or below `CRITICAL_BATTERY`, or when it has been infeasible for `EARLY_CHARGE_THRESHOLD`
 //! distinct orders and is not full. It is done at `FULL_AFTER`. A retiring drone becomes inactive then.
 //!
-//! **On demand.** When an order gets no drone, and an idle one could carry it but for its battery, the best suited of those becomes the order's
-//! *helper*:
+//! **On demand.** An order may get no drone only because the idle ones have too little battery. The best suited of them then becomes the
+//! order's *helper*:
 //!
-//! - It charges at a point within its reach from which, full, it can fly the order. Nobody is sent farther than the battery reaches.
-//! - It is done when the battery is enough for that order, even beyond `FULL_AFTER`. So an order that a full drone could fly is flown at last, even
-//!   in a fleet of one.
-//! - A drone that charges elsewhere moves on to such a point as soon as its battery takes it there, unless an older order was promised it where it
-//!   is. Without that exception two orders could call one drone back and forth for ever.
+//! - It charges at a reachable point from which it can fly the order with a full battery. No drone is sent beyond its range.
+//! - It is done when the battery is enough for that order, even beyond `FULL_AFTER`. So an order that a full drone could fly is eventually
+//!   flown, even in a fleet of one.
+//! - A drone that charges elsewhere moves to such a point as soon as it has the battery to get there. It stays if the plan has promised it
+//!   to an older order. Without that exception two orders could call one drone back and forth for ever.
 //!
-//! **With a parcel on board.** A drone that somebody took from its delivery under way, and whose battery does not reach the destination, charges until
-//! it does ([`with_parcels`]).
+//! **With a parcel on board.** Another writer may take a drone off its delivery in mid-flight. If the battery is too low to reach the
+//! destination, the drone charges until it is enough ([`with_parcels`]).
 //!
 //! **Topping up.** A drone below `TOP_UP_BELOW` that no order needs charges where a slot is free. Policies treat it as an idle one, and it leaves its
 //! slot to drones that must charge.
@@ -31,7 +31,7 @@ use crate::fleet::{Change, DroneChange};
 use crate::policy::{Plan, Snapshot, Unfit, fitness};
 use crate::rules::Rules;
 
-/// Most unserved orders that are given a helper per round: as many as could be flown within minutes.
+/// Most unserved orders that get a helper per round. The limit is about as many as could be flown within minutes.
 const HELPED_MAX: usize = 100;
 
 /// Why a drone charges: its battery is critical.
@@ -39,7 +39,7 @@ const CRITICAL: &str = "critical battery";
 /// Why a drone charges: it missed too many orders.
 const MISSED_MANY: &str = "infeasible for many orders";
 
-/// The line of the log about a drone that is sent to charge. Scripts look for this form, and for the names of the two oldest reasons.
+/// The log line for a drone that is sent to charge. Scripts depend on this format and on the two fixed reason names below.
 pub(crate) fn line(drone: &Drone, why: &str, rules: &Rules) -> String {
     let reason = match why {
         CRITICAL => "guard_idle:battery_critical".to_owned(),
@@ -50,7 +50,7 @@ pub(crate) fn line(drone: &Drone, why: &str, rules: &Rules) -> String {
     format!("[charge][{reason}] {id} batt={battery:.1} crit={critical:.1}")
 }
 
-/// What is to change about charging. A drone occurs at most once, and none that the plan assigns.
+/// Plans the changes to charging. Each drone occurs at most once. Drones that `plan` assigns are left out.
 #[must_use]
 pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<DroneChange> {
     let assigned: HashSet<&str> = plan.assignments.iter().map(|pair| pair.drone_id.as_str()).collect();
@@ -123,7 +123,7 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
             continue;
         }
         if let Some(missed) = plan.misses.get(drone.id.as_str()) {
-            // Ids already known make no write: `Change::apply` then answers that nothing changes.
+            // Known ids cause no write, because `Change::apply` would report no change.
             let fresh: Vec<String> = missed
                 .iter()
                 .map(|id| (*id).to_owned())
@@ -141,7 +141,7 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
     changes
 }
 
-/// Whether `change` sends `drone`, as it now is, no farther than its battery reaches: it may have flown on since the change was planned.
+/// Whether the target of `change` is still within the range of `drone`. The drone may have flown on since the change was planned.
 #[must_use]
 pub fn is_within_reach(change: &Change, drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> bool {
     match change {
@@ -158,8 +158,8 @@ pub fn can_carry_on(drone: &Drone, destination: Point, zones: &ZonesConfig, rule
     rules.energy.feasible(drone.battery, km)
 }
 
-/// Sends drones to charge that have a parcel on board, do not fly it, and have too little battery to go on. They charge at the nearest charge point until
-/// the battery is enough, and take part in no other plan until then.
+/// Sends a drone to charge if it carries a parcel, is no longer busy with that order, and has too little battery to go on. It charges at
+/// the nearest charge point until the battery is enough, and takes part in no other plan until then.
 #[must_use]
 pub fn with_parcels(carriers: &[(&Drone, &Delivery)], zones: &ZonesConfig, rules: &Rules) -> Vec<DroneChange> {
     let low = carriers
@@ -200,9 +200,9 @@ fn tops_up(drone: &Drone, plan: &Plan<'_>, rules: &Rules) -> bool {
         && !(plan.unserved.iter()).any(|order| rules.carries(drone.kind, order.drone_type()))
 }
 
-/// Finds each unserved order a charging drone of its own, sending one where none is charging yet: rather one that must charge
-/// anyway (under a steady load of short orders there is no other) than one that could still fly. Answers how much
-/// battery each helper that stands at its charge point must have before it is done.
+/// Finds a separate charging drone for each unserved order, and sends one to charge if there is none yet. A drone that must charge anyway
+/// is preferred to one that could still fly. Under a steady load of short orders, no other drone is free. Returns the battery level that
+/// each helper must reach at its charge point.
 fn find_helpers<'a>(
     snapshot: &Snapshot<'a>,
     plan: &Plan<'a>,
@@ -226,16 +226,16 @@ fn find_helpers<'a>(
         let can_help = |&&(drone, target): &&(&Drone, Point)| {
             rules.carries(drone.kind, kind) && !wanted_pct.contains_key(drone.id.as_str()) && can_from(target)
         };
-        // Its own class first: heavier ones may be wanted by heavier orders.
+        // Prefer the order's own class, because heavier orders may need the heavier drones.
         let helper = charging.iter().filter(can_help).min_by_key(|(drone, _)| drone.kind);
         if let Some((drone, target)) = helper {
-            // From where it stands once there: a drone may stand a few metres beside its charge point.
+            // Measure from where the drone will stand, which may be a few metres from its charge point.
             let start = if drone.at_charge { drone.pos } else { *target };
             let km = mission_km(start, order.origin, order.destination, snapshot.zones);
             wanted_pct.insert(drone.id.as_str(), rules.energy.needed_pct(km));
             continue;
         }
-        // Ids are in the order of age.
+        // Order ids sort by age.
         let may_leave = |drone: &Drone| {
             let id = drone.id.as_str();
             !wanted_pct.contains_key(id) && promised.get(id).is_none_or(|older| *older > order.id.as_str())
@@ -278,8 +278,8 @@ fn find_helpers<'a>(
     wanted_pct
 }
 
-/// The free drone that, sent to charge, is ready for `order` with the least battery to gain, and where it should charge.
-/// `None` when some free drone only is too far yet (it will be allowed soon), or when battery is not what is missing.
+/// Picks the free drone that needs the least charging to fly `order`, and its charge point. Returns `None` if battery is not the obstacle,
+/// or if some free drone is merely too far away: the distance limit expires soon.
 fn best_suited(
     snapshot: &Snapshot<'_>,
     order: &Delivery,
@@ -307,7 +307,7 @@ fn best_suited(
             let flight_pct = flight_km * rules.energy.battery_per_km;
             let km = mission_km(charge, order.origin, order.destination, snapshot.zones);
             let arrival_min = flight_km / rules.pace.km_per_min(drone.kind);
-            // Battery to gain, and the flight counted once more because it also takes time, as waiting for a slot does.
+            // The cost is the battery to gain. The flight counts twice because it also takes time, and so does the wait for a slot.
             let waiting_pct = rules.pace.charged_pct(chargers.wait_min(charge, arrival_min));
             let cost = rules.energy.needed_pct(km) + 2.0 * flight_pct + waiting_pct - drone.battery;
             let suits = (drone.kind, could_fly_others, cost);
@@ -348,11 +348,11 @@ fn divertible(
     best.map(|(_, _, index, charge)| (index, charge))
 }
 
-/// Nobody reaches a charge point from which `order` can be flown: the free drone that is to charge at the nearest one first, and go on from
-/// there. The one that is there soonest.
+/// Picks a free drone to charge at its nearest charge point first, and to move on from there. This is for when no drone can reach a charge
+/// point from which `order` can be flown. The lightest class wins, then the shortest way.
 fn stopover(snapshot: &Snapshot<'_>, order: &Delivery, rules: &Rules, free: &[&Drone]) -> Option<usize> {
     let unfit = |drone: &Drone| fitness(drone, order, snapshot.now, snapshot.zones, rules).err();
-    // One that is only too far yet will be allowed soon.
+    // A drone that is merely too far away can take the order once the distance limit expires.
     if free.iter().any(|drone| unfit(drone) == Some(Unfit::TooFar)) {
         return None;
     }
@@ -422,13 +422,13 @@ mod tests {
         };
         let fleet = [drone(1, CENTER, 79.0), drone(4, CENTER, 81.0)];
         assert_eq!(changes(&fleet, &[]), [("drone-1".to_owned(), Change::TopUp)]);
-        // One flies the order, the other has time.
+        // One drone flies the order, and the other is free to top up.
         let short = [order("a", CENTER, 1.0)];
         assert_eq!(
             changes(&[drone(1, CENTER, 79.0), drone(4, NORTH_WEST, 50.0)], &short).len(),
             1
         );
-        // An order waits that it may carry: not now.
+        // A drone does not top up while an order waits that it may carry.
         let (charge, long) = (zones.zones[0].charge, across("a", NORTH_WEST, SOUTH_EAST));
         let both = [drone(1, charge, 60.0), drone(4, charge, 50.0)];
         let names: Vec<_> = changes(&both, std::slice::from_ref(&long))
@@ -436,7 +436,7 @@ mod tests {
             .map(|(_, change)| change.name())
             .collect();
         assert!(names.contains(&"charge") && !names.contains(&"top_up"), "{names:?}");
-        // One that tops up is sent for it as an idle one is, and is done when it is full.
+        // A drone that tops up can become a helper like an idle one. It is done when it is full.
         let topping = drone(1, charge, 60.0).top_up().unwrap();
         let sent = changes(std::slice::from_ref(&topping), std::slice::from_ref(&long));
         assert_eq!(sent, [("drone-1".to_owned(), Change::Charge { at: None })]);
@@ -521,7 +521,7 @@ mod tests {
         let low = drone(1, Point::new(41.83, 12.55), 34.0);
         let changes = planned(std::slice::from_ref(&low), std::slice::from_ref(&order));
         assert_eq!(changes[0].change, Change::Charge { at: None }, "first to the nearest");
-        // Once is enough.
+        // A second drone is not sent for the same order.
         let fleet = [low.charge(None).unwrap(), drone(4, Point::new(41.83, 12.55), 34.0)];
         assert!(
             !planned(&fleet, std::slice::from_ref(&order))

@@ -1,4 +1,4 @@
-//! Wall-clock time as a dependency, so that tests own it.
+//! Wall-clock time as a dependency, so that tests can control it.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,7 +14,7 @@ pub struct SystemClock;
 
 impl Clock for SystemClock {
     fn now_unix_sec(&self) -> f64 {
-        // A clock before 1970 is broken beyond what dispatching could mend; 0 keeps all arithmetic finite.
+        // A clock before 1970 is broken, and the dispatcher cannot fix that. 0 keeps all arithmetic finite.
         SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .map_or(0.0, |since| since.as_secs_f64())

@@ -16,7 +16,7 @@ use service::traces::TraceArgs;
 use crate::policy::Policy;
 use crate::rules::{Autoscale, Pace, Rules};
 
-/// `DRONE_LOST_SEC` is at least so many ticks of the fleet: a flying drone is heard of once per tick.
+/// Minimum of `DRONE_LOST_SEC`, in fleet ticks. A flying drone reports once per tick.
 const LOST_TICKS_MIN: f64 = 3.0;
 
 /// Assigns drones to deliveries, advances them, charges and sizes the fleet.
@@ -256,7 +256,7 @@ impl Program for Config {
                 takes,
             ));
         }
-        // The set that is counted must be able to hold that many.
+        // A drone's set of missed orders must be able to reach the threshold.
         debug_assert!(self.early_charge_threshold as usize <= FEAS_MISS_SET_MAX);
         kv_client::check_url(&self.kv_url)
             .map_err(|error| SettingError::refused("KV_URL (--kv-url)", &self.kv_url, &error, "http://host:port"))

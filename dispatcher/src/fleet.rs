@@ -1,7 +1,7 @@
 //! Changes of a drone's record, planned as data and applied later.
 //!
-//! A change is planned from a snapshot. [`Change::apply`] runs again on what the KV holds when it is made true, and refuses if the drone's state does not
-//! allow it there.
+//! A change is planned from a snapshot. [`Change::apply`] later runs on the drone's latest record, and refuses if that state does not allow
+//! the change.
 
 use domain::drone::{Drone, DroneError, Sign};
 use domain::geo::Point;
@@ -22,7 +22,7 @@ pub struct DroneChange {
 pub enum Change {
     /// inactive or retiring → idle.
     Wake,
-    /// idle, or charging to top up → charging because it must, at a certain charge point or the nearest.
+    /// idle or topping up → charging out of need, at a given charge point or the nearest.
     Charge {
         /// The charge point, when it is not the nearest.
         at: Option<Point>,
@@ -34,14 +34,14 @@ pub enum Change {
         /// The charge point.
         at: Point,
     },
-    /// charging → idle once it has at least this much.
+    /// charging → idle once the battery has reached this level.
     Charged {
         /// Percent.
         full_after_pct: f64,
     },
     /// idle or charging → retiring.
     Retire,
-    /// retiring → inactive once it has at least this much.
+    /// retiring → inactive once the battery has reached this level.
     Retired {
         /// Percent.
         full_after_pct: f64,
@@ -63,7 +63,7 @@ pub enum Change {
         /// Where it goes.
         destination: Point,
     },
-    /// Any flown status → lost, unless something was heard since `last`.
+    /// Any status in service → lost, unless the drone has given a sign of life since `last`.
     Lose {
         /// What was last heard of it.
         last: Sign,
@@ -117,7 +117,7 @@ impl Change {
         }
     }
 
-    /// True when the drone may be free for an order afterwards, so that another round is worth its while at once.
+    /// True if the change may free the drone for an order, so that another round should follow at once.
     #[must_use]
     pub const fn frees(&self) -> bool {
         matches!(

@@ -1,4 +1,4 @@
-//! Hints from the bus, collected between two rounds: which orders are new, and which drones have got somewhere.
+//! Hints from the bus, collected between two rounds: which orders are new, and which drones have started to move or have arrived.
 //!
 //! A hint only says where to look; decisions are made on what the KV holds. So a late, repeated or wrong hint changes nothing, and a lost one waits
 //! for the next sweep.
@@ -28,14 +28,14 @@ pub struct Hints {
     pub contexts: HashMap<String, Context>,
 }
 
-/// Which updates of a drone that flies an order are news.
+/// Tells which updates of a busy drone should trigger a round.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Watch {
     /// The order it flies.
     pub delivery_id: String,
     /// Where it flies to.
     pub target: Point,
-    /// Where it stood when it took the order, while its first movement is news.
+    /// Where the drone stood when it took the order. Set only until its first movement is recorded.
     pub from: Option<Point>,
 }
 
@@ -60,7 +60,7 @@ impl Inbox {
         }
     }
 
-    /// Notes a drone's movement if it is news: the first one for its order, or its arrival.
+    /// Notes a drone's update if it shows the first movement for its order, or its arrival.
     pub fn moved(&self, update: &DroneUpdate, arrive_eps_km: f64) {
         let news = locked(&self.watches).get(&update.drone_id).is_some_and(|watch| {
             update.current_delivery.as_deref() == Some(watch.delivery_id.as_str())
@@ -87,7 +87,7 @@ impl Inbox {
         std::mem::take(&mut *locked(&self.hints))
     }
 
-    /// Says what would be news from now on.
+    /// Sets which drone updates become hints from now on.
     pub fn watch(&self, watches: HashMap<String, Watch>) {
         *locked(&self.watches) = watches;
     }
@@ -99,7 +99,7 @@ impl Inbox {
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Both maps are whole at every point where a panic could happen, so a poisoned lock is still good.
+    // No panic can leave either map half changed, so a poisoned lock is still good.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

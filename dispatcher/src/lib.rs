@@ -6,8 +6,8 @@
 //! 2. [`policy`] chooses its drone, and the engine writes both records by compare-and-swap.
 //! 3. [`advance`] follows the drone. Each transition is published on the bus.
 //!
-//! [`charging`] and [`scale`] see to it that there are drones with battery. Decisions are pure functions, the engine carries them out, and this file
-//! connects it to the network.
+//! [`charging`] and [`scale`] keep enough charged drones available. Decisions are pure functions, the engine carries them out, and this
+//! file connects it to the network.
 
 pub mod advance;
 mod bus_loops;
@@ -55,7 +55,7 @@ use crate::hints::Inbox;
 use crate::limits::{BEAT_EVERY, BODY_MAX_BYTES, OUTBOX_MAX, ROUND_GAP, ROUND_GAP_MAX, ROUND_MAX_SILENCE, ROUND_REST};
 use crate::metrics::DispatchMetrics;
 
-/// Runs a dispatcher as a program of its own does: over the RabbitMQ that its settings name.
+/// Runs a standalone dispatcher, over the RabbitMQ that its settings name.
 ///
 /// # Errors
 /// When the settings cannot be used.
@@ -131,12 +131,12 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     Ok(())
 }
 
-/// The shortest pause after a round that took so long.
+/// The minimum pause after a round that lasted `took`.
 fn gap_after(took: Duration) -> Duration {
     (took * ROUND_REST).clamp(ROUND_GAP, ROUND_GAP_MAX)
 }
 
-/// A round every tick, and soon when a hint comes in: sooner the less there is to look at.
+/// Runs a round every tick, and earlier when a hint arrives. The shorter the last round was, the sooner the next may start.
 async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Heartbeat, shutdown: Shutdown) {
     let mut failing = false;
     while !shutdown.is_stopping() {
@@ -163,7 +163,7 @@ async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Hea
         if !shutdown.sleep(gap).await {
             break;
         }
-        // While the KV is away, hints are no reason to hurry.
+        // While the KV is down, hints do not start a round early.
         let pause = if again {
             Duration::ZERO
         } else {
@@ -190,7 +190,7 @@ mod tests {
     use crate::policy::Policy;
     use crate::store::Store;
 
-    /// An empty KV whose every call takes so long.
+    /// An empty KV in which every call lasts `call`.
     struct SlowKv {
         call: Duration,
         calls: Arc<AtomicU64>,
@@ -259,7 +259,7 @@ mod tests {
                 "calls of {call_ms} ms: busy for {busy} of the time"
             );
         }
-        // Waiting twice as long as that takes would help nobody.
+        // With a KV this slow, a pause of twice the round would not help, so it is capped.
         let call = Duration::from_secs(2);
         let busy = (call * calls_in_a_minute(call).await).div_duration_f64(minute);
         assert!(busy > 0.75, "{busy}");

@@ -33,46 +33,47 @@ pub const ORPHAN_AFTER_SEC: f64 = 60.0;
 /// Seconds between two reads of the zone configuration.
 pub const ZONES_EVERY_SEC: f64 = 10.0;
 
-/// Seconds between two looks for contradictions between drones and deliveries.
+/// Seconds between two checks for contradictions between drones and deliveries.
 pub const RECONCILE_EVERY_SEC: f64 = 0.25;
 
-/// How long a contradiction must last before it is repaired, in seconds: an assignment under way looks like one for an instant. One that takes
-/// longer than this, with a slow KV, is finished by whoever looks, and its own second write then finds that done.
+/// How long a contradiction must last before it is repaired, in seconds. An assignment in progress briefly looks like one. If a slow KV
+/// makes it take longer, any dispatcher may finish it, and the original second write then finds it done.
 pub const RECONCILE_GRACE_SEC: f64 = 0.5;
 
-/// Time to live of the locks of an assignment, in seconds. Short enough that others have what a killed dispatcher held long before 3 s are over,
-/// [`HOLD_OFF_SEC`] and a round included. Too short does no harm: the locks only spare work that would be in vain.
+/// Time to live of an assignment's locks, in seconds. It is short, so that others take over from a killed dispatcher well within 3 s,
+/// including [`HOLD_OFF_SEC`] and a round. Expiring too early is safe, because the locks only avoid wasted work.
 pub const LOCK_TTL_SEC: f64 = 1.0;
 
-/// How long an order or drone whose lock somebody else holds, or whose key does not answer, is left alone, in seconds.
+/// How long an order or drone is skipped after another writer held its lock or a request for its key failed, in seconds.
 pub const HOLD_OFF_SEC: f64 = 0.3;
 
-/// Assignments made true at the same time.
+/// Assignments carried out concurrently.
 pub const ASSIGN_CONCURRENCY: usize = 16;
 
 /// How often a change of a drone is tried anew after losing the race against the simulator.
 pub const CAS_ATTEMPTS: usize = 6;
 
-/// Seconds between two looks for swaps per order to whose pick-up a drone flies: at once in a small fleet, every 0.4 s with 400 of them, of which a
-/// look takes some 10 ms.
+/// Seconds between two searches for swaps, per order whose drone is flying to the pick-up. A small fleet searches almost at once. With 400
+/// such orders a search runs every 0.4 s and takes about 10 ms.
 pub const SWAPS_PER_ORDER_SEC: f64 = 0.001;
 
 /// How long a surplus of active drones must last before any retires, in seconds: bursts come in waves.
 pub const RETIRE_AFTER_SEC: f64 = 5.0;
 
-/// Seconds between two looks at what is expected of open orders.
+/// Seconds between two updates of the outlooks of open orders.
 pub const OUTLOOK_EVERY_SEC: f64 = 2.0;
 
-/// Most outlooks written per look: those written longest ago come first.
+/// Most outlooks written per update. The least recently written come first.
 pub const OUTLOOK_WRITES_MAX: usize = 50;
 
-/// Most waiting orders that are played forward per look, in the policy's order.
+/// Most waiting orders that are forecast per update, in the policy's order.
 pub const OUTLOOK_ORDERS_MAX: usize = 500;
 
-/// An order that has waited for less, in seconds, gets no outlook: most are assigned before.
+/// An order gets no outlook until it has waited this many seconds, because most are assigned sooner.
 pub const OUTLOOK_AFTER_SEC: f64 = 1.0;
 
-/// A time that moves by less, in seconds, or by less than [`OUTLOOK_SLACK_SHARE`] of the time until then, is no news.
+/// An estimated time is not rewritten if it moves by less than this many seconds, or by less than [`OUTLOOK_SLACK_SHARE`] of the time
+/// remaining.
 pub const OUTLOOK_SLACK_SEC: f64 = 5.0;
 
 /// See [`OUTLOOK_SLACK_SEC`].
@@ -96,14 +97,14 @@ pub const PREFETCH: u16 = 200;
 /// Shortest pause between two rounds, so that a stream of events does not become a stream of rounds.
 pub const ROUND_GAP: Duration = Duration::from_millis(10);
 
-/// The pause grows to so many times what the round took: with ten thousand orders waiting a round costs tens of milliseconds, and each new
-/// order is a hint. Rounds then take at most a third of a core from those who accept the orders.
+/// The pause grows to this multiple of the round's duration. With ten thousand waiting orders a round takes tens of milliseconds, and each
+/// new order is a hint. Rounds then take at most a third of a core from the services that accept orders.
 pub const ROUND_REST: u32 = 2;
 
 /// It grows no further than this, so that a slow KV does not make the dispatcher slower still.
 pub const ROUND_GAP_MAX: Duration = Duration::from_millis(500);
 
-/// `/ready` turns when no round has succeeded for this long.
+/// `/ready` fails when no round has succeeded for this long.
 pub const ROUND_MAX_SILENCE: Duration = Duration::from_secs(10);
 
 /// How often the loops without a natural rhythm report that they are alive.

@@ -36,7 +36,7 @@ pub struct DispatchMetrics {
     pub swaps: Counter,
     /// Messages that could not be published.
     pub unpublished: Counter,
-    /// Rounds that the policy gave up, and `greedy` decided.
+    /// Rounds in which the policy gave up and `greedy` decided instead.
     pub fallbacks: Counter,
     /// Seconds from acceptance to assignment.
     pub assign_seconds: Histogram,

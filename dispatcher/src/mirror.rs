@@ -39,7 +39,7 @@ pub(crate) struct Order {
     pub(crate) told_at: f64,
 }
 
-/// Open orders by id (which is by age) and all drones by id.
+/// Open orders and all drones, by id. Order ids sort by age.
 #[derive(Debug, Default)]
 pub(crate) struct Mirror {
     pub(crate) drones: BTreeMap<String, Stored<Drone>>,
@@ -59,7 +59,7 @@ impl Mirror {
             self.changes += u64::from(self.orders.remove(&id).is_some());
             return;
         }
-        // An order that a drone took once is flyable; a pending one keeps what was found out about it.
+        // An order that has a drone is flyable. A pending one keeps the result of its earlier check.
         let known = self.orders.get(&id);
         let state = |record: &Delivery| (record.status, record.leg);
         let is_news = known.is_none_or(|known| state(&known.stored.record) != state(&stored.record));
@@ -91,12 +91,13 @@ impl Mirror {
         self.drones.insert(stored.record.id.clone(), stored);
     }
 
-    /// Counts what may make another plan the best one, beside the flight of time: orders and drones that are new or do something else.
+    /// A counter of the changes that may make another plan better, apart from the passing of time: new orders and drones, and changes of
+    /// their state.
     pub(crate) const fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// How many orders a drone is on its way to.
+    /// The number of orders whose drone is flying to the pick-up.
     pub(crate) fn orders_to_fetch(&self) -> f64 {
         let records = self.orders.values().map(|order| &order.stored.record);
         let fetched = records.filter(|record| record.status.has_drone() && record.leg != Some(Leg::ToDestination));
@@ -151,7 +152,8 @@ impl Mirror {
         })
     }
 
-    /// Drones that have a parcel on board but do not fly it (any more), with its order: somebody else wrote their records.
+    /// Drones that carry a parcel but are no longer busy with its order, because another writer changed their records. Each comes with that
+    /// order.
     pub(crate) fn carriers(&self) -> impl Iterator<Item = (&Drone, &Delivery)> {
         let on_board = self
             .given()
@@ -163,7 +165,7 @@ impl Mirror {
         })
     }
 
-    /// Drones that an order is given to and that do not hold it: nobody knows yet whether they will go on with it, so they get no other.
+    /// Drones that an order names but that do not hold it. They may still resume that order, so they get no other.
     pub(crate) fn claimed(&self) -> HashSet<&str> {
         let is_held = |order: &Stored<Delivery>, id: &str| {
             let drone = self.drones.get(id);
@@ -204,7 +206,7 @@ impl Mirror {
         })
     }
 
-    /// Which updates of each flying drone are news.
+    /// Which updates of each flying drone should trigger a round.
     pub(crate) fn watches(&self) -> HashMap<String, Watch> {
         self.flights()
             .filter_map(|(delivery, drone)| {

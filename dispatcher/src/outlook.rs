@@ -66,7 +66,7 @@ pub fn waiting(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> HashM
 
 fn next_in(order: &Delivery, free_in_sec: f64) -> String {
     let class = order.drone_type().name();
-    // Nobody reads more out of a guess.
+    // Round up, because the estimate is not more precise than this.
     let step = if free_in_sec > 20.0 { 5.0 } else { 1.0 };
     format!(
         "no {class} drone free; next in {} s",
@@ -103,7 +103,7 @@ impl<'a> Schedule<'a> {
         self.places.get(drone_id).copied()
     }
 
-    /// The drone as it will be at the pick-up of `order`, charged before if it must be.
+    /// The drone's state when it reaches the pick-up of `order`, after charging first if necessary.
     fn at_origin(&self, order: &Delivery, drone: usize) -> Forecast<'a> {
         let mut forecast = self.fleet[drone].clone();
         let home_km = loaded_and_home_km(order.origin, order.destination, self.snapshot.zones);
@@ -117,7 +117,7 @@ impl<'a> Schedule<'a> {
         forecast
     }
 
-    /// Gives `order` to the drone; when it will be picked up and delivered, minutes of flight from now.
+    /// Gives `order` to the drone. Returns the times of pick-up and delivery, in minutes of flight from now.
     fn take(&mut self, order: &Delivery, drone: usize) -> (f64, f64) {
         let mut forecast = self.at_origin(order, drone);
         let pickup_min = forecast.free_in_min;
@@ -181,7 +181,7 @@ pub fn is_news(order: &Delivery, new: &Outlook, now: f64, told_sec: f64) -> bool
         (Some(old), Some(new)) => (old - new).abs() > OUTLOOK_SLACK_SEC.max(OUTLOOK_SLACK_SHARE * (new - now).max(0.0)),
         (old, new) => old.is_some() != new.is_some(),
     };
-    // What comes after the semicolon counts down.
+    // The text after the semicolon is a countdown, so it is not part of the reason.
     let reason = |text: &Option<String>| text.as_ref().and_then(|text| text.split(';').next().map(str::to_owned));
     moved(order.pickup_eta, new.pickup_at)
         || moved(order.delivery_eta, new.delivery_at)
@@ -267,7 +267,7 @@ mod tests {
             let orders = [order("a", HERE, 1.0), order("b", HERE, 1.0), order("c", HERE, 9.0)];
             let outlooks = outlooks(policy, &fleet, &orders, &[("drone-1", &flown)]);
             let leg_sec = flight_sec(HERE.distance_km(flown.destination));
-            // There with the first, back for the next, there, back for the last.
+            // The drone flies the first parcel, returns for the next, flies that one, and returns for the last.
             let mut pickups: Vec<f64> = ["a", "b"].iter().map(|id| outlooks[*id].pickup_at.unwrap()).collect();
             pickups.sort_by(f64::total_cmp);
             near(Some(pickups[0]), 2.0 * leg_sec);
@@ -291,7 +291,7 @@ mod tests {
             status: DroneStatus::Idle,
             ..drone(1, HERE, 20.0)
         };
-        // Idle at critical battery: the policy does not count it in, as charging will take it.
+        // The policy ignores an idle drone at critical battery, because it will be sent to charge.
         let fleet = [low, drone(4, HERE, 31.0)];
         let mut far = order("a", THERE, 1.0);
         far.destination = Point::new(41.98, 12.37);

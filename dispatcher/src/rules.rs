@@ -8,7 +8,7 @@ use domain::energy::EnergyModel;
 pub struct Rules {
     /// `BATTERY_PER_KM` and `SAFETY_MARGIN_PCT`.
     pub energy: EnergyModel,
-    /// How fast the fleet flies and charges, as far as the future is guessed from it.
+    /// How fast the fleet flies and charges. Used for forecasts.
     pub pace: Pace,
     /// Whether a drone may carry parcels of lighter classes than its own: decided by the policy.
     pub pools_classes: bool,
@@ -26,7 +26,7 @@ pub struct Rules {
     pub arrive_eps_km: f64,
     /// `CRITICAL_BATTERY`.
     pub critical_battery_pct: f64,
-    /// `CHARGER_SLOTS`: drones that charge at once at a charge point; 0 is as many as there are.
+    /// `CHARGER_SLOTS`: drones that charge at once at a charge point; 0 means unlimited.
     pub charger_slots: usize,
     /// `FULL_AFTER`.
     pub full_after_pct: f64,

@@ -4,10 +4,10 @@
 //! when none waits. Some rules go before that split:
 //!
 //! - Each class that exists keeps one active drone as far as the target allows. A class with a waiting order always does.
-//! - No class gets more than it has while another could use the rest.
+//! - A class's target never exceeds its number of drones; the rest goes to other classes.
 //! - No class retires drones while one of its orders waits.
-//! - While orders of a class wait, its busy drones do not count towards its ⌈waiting × `SCALE_RATIO`⌉, as far as `DRONE_POOL_MAX` allows. So no order waits
-//!   beside a parked drone.
+//! - While orders of a class wait, its busy drones do not count towards its ⌈waiting × `SCALE_RATIO`⌉, as far as `DRONE_POOL_MAX` allows.
+//!   So no order waits while a drone is parked that could fly it.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use domain::drone::{Drone, DroneStatus, DroneType};
 use crate::fleet::{Change, DroneChange};
 use crate::rules::Autoscale;
 
-/// A class in numbers.
+/// The counts of drones and orders of one class.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClassCount {
     /// Drones of the class that are not lost.
@@ -106,13 +106,13 @@ fn to_f64(count: usize) -> f64 {
     count as f64
 }
 
-/// The classes in numbers; `pending` are the waiting orders per class.
+/// Counts the drones of each class. `pending` has the waiting orders per class.
 #[must_use]
 pub fn count(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>) -> BTreeMap<DroneType, ClassCount> {
     let mut classes: BTreeMap<DroneType, ClassCount> = DroneType::ALL.map(|kind| (kind, ClassCount::default())).into();
     for drone in drones {
         let class = classes.entry(drone.kind).or_default();
-        // Nobody can wake a lost one.
+        // A lost drone cannot be woken.
         class.fleet += usize::from(drone.status != DroneStatus::Lost);
         class.active += usize::from(drone.status.is_active());
         class.busy += usize::from(drone.status == DroneStatus::Busy);
@@ -264,7 +264,7 @@ mod tests {
         // One heavy order among many light ones.
         assert!(split([6, 6, 6], [99, 0, 1], SCALE)[2] >= 1);
         assert_eq!(split([20, 6, 6], [99, 0, 1], SCALE), [16, 1, 1]);
-        // A target of nothing at all still serves who waits.
+        // Even with a total target of zero, a class with a waiting order gets a drone.
         let none = Autoscale {
             base_active: 0,
             pool_max: 18,

@@ -3,12 +3,13 @@
 //! A drone is *heard of* when a field changes that only its simulator or autopilot writes ([`Drone::sign`]): place, battery, or the heartbeat of one that
 //! stands. What the dispatcher writes does not count.
 //!
-//! **Silence is measured against the others.** Time counts only while some drone is heard of. If the simulator, the KV, the network or the dispatcher
-//! is away, all are silent and nobody is lost. The only drone of a fleet never is. Between two signs of life at most [`GAP_SHARE`] of the limit counts, so
-//! that after an outage the others have time to report after the first. Jumps of the clock do not matter, and a restart begins anew.
+//! **Silence is measured against the other drones.** Time counts only while some drone is heard of. If the simulator, the KV, the network
+//! or the dispatcher is down, all drones are silent and none is lost. The only drone of a fleet is never lost. A gap between two signs of
+//! life counts as at most [`GAP_SHARE`] of the limit. So after an outage, the first drone to report leaves the others time to follow. Clock
+//! jumps do not matter, and a restart resets the count.
 //!
-//! **Limits.** A drone that flies an order is lost after `DRONE_LOST_SEC`. Any other may be unchanged from heartbeat to heartbeat, so it is lost only after
-//! [`BEATS`] of them, and never if its record has no heartbeats (one written by a script).
+//! **Limits.** A drone that flies an order is lost after `DRONE_LOST_SEC`. Any other drone's record may change only at heartbeats, so it
+//! must also miss [`BEATS`] of them. It is never lost if its record has no heartbeats, as when a script wrote it.
 
 use std::collections::HashMap;
 
@@ -16,7 +17,7 @@ use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC, Sign};
 
 use crate::fleet::{Change, DroneChange};
 
-/// The largest share of `DRONE_LOST_SEC` that passes while the whole fleet is silent.
+/// A silence of the whole fleet counts as at most this share of `DRONE_LOST_SEC`.
 pub const GAP_SHARE: f64 = 1.0 / 3.0;
 
 /// Heartbeats that a standing drone may miss.
@@ -25,9 +26,9 @@ pub const BEATS: f64 = 3.0;
 /// When each drone was last heard of.
 #[derive(Debug, Default)]
 pub struct Silence {
-    /// Seconds in which somebody was heard of: the clock of everything here.
+    /// The clock that silence is measured on, in seconds. It advances only when some drone is heard of.
     clock_sec: f64,
-    /// When somebody was last heard of, Unix seconds.
+    /// When any drone was last heard of, Unix seconds.
     voice_at: Option<f64>,
     heard: HashMap<String, Contact>,
 }
@@ -67,7 +68,7 @@ impl Silence {
         known.was_lost = is_lost;
     }
 
-    /// The whole fleet has been looked at, at `now` (Unix seconds); `is_there` tells of an id whether it is one of the fleet.
+    /// Records a complete scan of the fleet at `now` (Unix seconds). `is_there` tells whether an id is still in the fleet.
     pub fn looked(&mut self, now: f64, lost_sec: f64, is_there: impl Fn(&str) -> bool) {
         self.heard.retain(|id, _| is_there(id));
         if !self.heard.values().any(|heard| heard.is_new) {
@@ -153,7 +154,7 @@ mod tests {
                 .looked(self.now, LOST_SEC, |id| fleet.iter().any(|drone| drone.id == id));
         }
 
-        /// `seconds` pass, looked at every half second, during which these drones beat.
+        /// Lets `seconds` pass, with a scan every half second. The drones in `beating` send heartbeats.
         fn pass(&mut self, seconds: f64, beating: &[usize]) {
             let end = self.now + seconds;
             while self.now < end {
@@ -192,7 +193,7 @@ mod tests {
         assert_eq!(watched.planned(), []);
         watched.pass(2.0, &[1, 2]);
         assert_eq!(watched.planned(), lose("drone-1"));
-        // One word, and all is well.
+        // One sign of life resets the silence.
         watched.pass(0.5, &[0]);
         assert_eq!(watched.planned(), []);
     }
@@ -214,7 +215,7 @@ mod tests {
         watched.pass(20.0, &[0, 1, 2]);
         watched.pass(1_000.0, &[]);
         assert_eq!(watched.planned(), [], "the simulator was away");
-        // The simulator is back, and one drone speaks first: the others have time yet.
+        // The simulator is back, and one drone reports first. The others still have time.
         watched.pass(15.0, &[1]);
         assert_eq!(watched.planned(), []);
         watched.pass(1.0, &[0, 2]);

@@ -1,5 +1,5 @@
-//! Spans for the steps of an order's life. Each belongs to the step before it, which the order's record names, so any dispatcher can take the next
-//! step at any time.
+//! Spans for the steps of an order's life. Each is a child of the previous step's span. The order's record stores that span, so any
+//! dispatcher can take the next step at any time.
 
 use std::collections::HashMap;
 
@@ -7,7 +7,7 @@ use domain::delivery::Delivery;
 use domain::events::DeliveryEvent;
 use trace::{Context, Kind, Scope, Span, Tracer};
 
-/// On whose behalf an order was made, and the last span of its life.
+/// The order's trace context: the request that created it, and its latest span.
 pub(crate) fn context_of(record: &Delivery) -> Context {
     let parent = record.traceparent.as_deref().map(str::as_bytes);
     Context::read(parent, record.tracestate.as_deref(), record.request_id.as_deref())
@@ -41,7 +41,8 @@ impl Traces {
         span
     }
 
-    /// The span of a step, named after the last of its events; none when it has none. What a drone did belongs to its flight.
+    /// The span of a step, named after its last event. A step without events is not recorded. A step that a drone caused is a child of that
+    /// drone's flight span.
     pub(crate) fn step(&self, next: &Delivery, events: &[DeliveryEvent]) -> Span {
         let before = context_of(next);
         let name = match events.last() {
@@ -67,7 +68,7 @@ impl Traces {
         span
     }
 
-    /// Logs a step that took place, on behalf of the order.
+    /// Logs a completed step in the order's trace context.
     pub(crate) fn log(&self, event: DeliveryEvent, record: &Delivery) {
         let (delivery, drone) = (&record.id, &record.drone_id);
         let since = |at: Option<f64>| at.map(|at| (at - record.timestamp).max(0.0));
@@ -84,7 +85,7 @@ impl Traces {
             }
             DeliveryEvent::DeliveryCancelled => tracing::info!(delivery, drone, "cancelled"),
             DeliveryEvent::DeliveryFailed => tracing::warn!(delivery, drone, reason = record.reason, "failed"),
-            // A lost drone takes the time with it at which the order was assigned.
+            // A take-back keeps `assigned_at`, while losing the drone clears it.
             DeliveryEvent::DeliveryPending if record.assigned_at.is_some() => {
                 tracing::info!(delivery, swaps = record.swaps, "taken back for a better drone");
             }

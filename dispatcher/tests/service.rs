@@ -68,7 +68,7 @@ async fn an_announced_order_is_assigned_and_told() {
     let mut told = bus.subscribe(&Topic::broadcast(keys::DELIVERY_STATUS_QUEUE), 10).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    // Slow rounds: whatever is quick here is so because of the announcement.
+    // Rounds are rare here, so a quick assignment must be due to the announcement.
     let config: Config = try_parse_from(["dispatcher", "--kv-url", &kv.url, "--assigner-tick-ms", "5000"]).unwrap();
     let running = tokio::spawn(dispatcher::run(
         config,

@@ -201,7 +201,7 @@ impl Ticker {
         }
     }
 
-    /// Repeats `act` until it succeeds, because nothing can fly before.
+    /// Repeats `act` until it succeeds, because no drone can fly until then.
     async fn retry_until_done<T, Fut>(&mut self, beat: &Heartbeat, what: &str, mut act: impl FnMut() -> Fut) -> T
     where
         Fut: Future<Output = Result<T, KvError>>,

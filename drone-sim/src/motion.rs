@@ -27,7 +27,7 @@ pub const RESERVE_SPEED: f64 = 0.1;
 /// it would never end. Kilometres.
 pub const SNAP_KM: f64 = 0.001;
 
-/// How the way of a tick is found.
+/// How the distance flown in a tick is computed.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Model {
     /// Constant speed, kilometres per second of clock for a medium drone.
@@ -42,7 +42,7 @@ pub enum Model {
 /// How drones fly and charge.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Flight {
-    /// How the way of a tick is found.
+    /// How the distance flown in a tick is computed.
     pub model: Model,
     /// Length of a tick, seconds of clock.
     pub tick_sec: f64,
@@ -50,7 +50,7 @@ pub struct Flight {
     pub battery_per_km: f64,
     /// Percent gained per tick at a charge point.
     pub charge_per_tick_pct: f64,
-    /// How many drones charge at a charge point at once; 0 is as many as are needed.
+    /// How many drones charge at a charge point at once; 0 means unlimited.
     pub charger_slots: u32,
 }
 

@@ -10,10 +10,10 @@
 //! - Only `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and `seen_at` are changed, by CAS. If
 //!   another process changed the record first, the step is computed again from the new record, up to
 //!   [`MERGE_ROUNDS`] times a tick. So neither change is lost.
-//! - A drone moves for the time since it last moved, but for at most [`catch_up_ticks`]. So a slow KV makes
-//!   the steps longer and not the flight, and after an outage drones do not jump across the city.
-//! - A write of unknown outcome counts as done when the elapsed time is computed. So a drone never flies the
-//!   same time twice.
+//! - A drone moves for the time since it last moved, but for at most [`catch_up_ticks`]. So a slow KV makes the steps
+//!   longer without slowing the flight, and after an outage drones do not jump across the city.
+//! - A write of unknown outcome counts as done when the elapsed time is computed. So no interval of time is flown
+//!   twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

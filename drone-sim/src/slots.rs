@@ -320,7 +320,8 @@ impl Slots {
         standing.sort_by(|a, b| a.turn().compare(&b.turn()));
         let ours = |standing: &Standing| self.local(key, &standing.drone);
         for standing in standing.iter_mut().skip(self.slots) {
-            // Its turn is over. The slot is given back once the record does not show it.
+            // This drone is no longer among the first in the queue. Its slot is given back once its record does not
+            // show it.
             let is_free = |local: &LocalDrone| !local.is_shown && !self.doubts.contains_key(&standing.drone);
             standing.slot &= !ours(standing).is_some_and(is_free);
         }
@@ -405,7 +406,7 @@ impl Slots {
             for (id, result) in ids.iter().zip(kv.batch(ops, false).await?) {
                 match result.into_got::<Drone>() {
                     Ok(found) => since.insert(id.clone(), found.and_then(|found| found.value.charge_since)),
-                    // An invalid record stands nowhere.
+                    // A drone with an invalid record counts as having left.
                     Err(KvError::Decode { .. }) => since.insert(id.clone(), None),
                     Err(_) => continue,
                 };

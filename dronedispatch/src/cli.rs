@@ -141,7 +141,8 @@ pub struct UpArgs {
 }
 
 impl UpArgs {
-    /// The etcd to use, if any. A `BACKENDS` with kvstores is meant for a kvfront on its own.
+    /// The etcd to use, if any. A `BACKENDS` that lists kvstores is ignored, because it is meant for a standalone
+    /// kvfront.
     #[must_use]
     pub fn etcd(&self) -> Option<String> {
         self.backends

@@ -10,7 +10,8 @@ use service::settings::is_set;
 use crate::cli::UpArgs;
 use crate::status;
 
-/// The same settings with the secret of the data folder, if one is needed and none is given. The first start makes it.
+/// The settings, with the data folder's secret added if one is needed and none is given. The first start creates that
+/// secret.
 pub(crate) fn with_secret(args: &UpArgs) -> anyhow::Result<UpArgs> {
     let mut args = args.clone();
     let security = &mut args.door.security;

@@ -17,7 +17,7 @@ use service::visible::visible_in_line;
 const LIVE_EVERY: Duration = Duration::from_millis(500);
 /// How often a plain line is written.
 const PLAIN_EVERY: Duration = Duration::from_secs(5);
-/// How long the figures may take.
+/// Timeout of the request for the figures.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The live line on the terminal; empty when there is none. Writers hold the lock while they print above it.

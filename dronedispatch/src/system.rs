@@ -35,10 +35,10 @@ const STOP_WITHIN: Duration = Duration::from_millis(4_500);
 const LAYER_STOP_WITHIN: Duration = Duration::from_millis(1_500);
 /// How long the system may take until it answers its first request.
 const START_WITHIN: Duration = Duration::from_secs(30);
-/// How long each request that checks this may take.
+/// Timeout of each request that checks whether the system has started.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Pause between two of them.
+/// Pause between two such requests.
 const START_POLL: Duration = Duration::from_millis(50);
 
 /// The demo's settings where they differ from the programs' defaults, as in `compose.yml`: variable and
@@ -51,7 +51,7 @@ const DEMO: [(&str, &str); 8] = [
     ("LOW_RPS", "0.2"),
     ("PEAK_SEC", "7"),
     ("ACCESS_LOG", "off"),
-    // `dronedispatch receive` and the reader's own programs run on this machine.
+    // Allow loopback targets, because `dronedispatch receive` and the user's own programs run on this machine.
     ("ALLOW_NETS", "127.0.0.0/8,::1/128"),
 ];
 
@@ -384,14 +384,13 @@ impl Services<'_> {
         let file = args.data_dir.join("workflow.db").into_os_string();
         let mut config: workflow::Config =
             settings("workflow", [("--db-file", file), ("--kv-url", self.kv_url.into())])?;
-        // A user's own services stay; the first one of a name wins.
+        // Services that the user configured take precedence, because the first entry for a name wins.
         config.services.extend(services);
         config.door = door(args, None);
         Ok(config)
     }
 
-    /// Starts the services that the others can do without, unless their ports are taken. Returns the paths of lb that lead
-    /// there.
+    /// Starts the optional services, unless their ports are taken. Returns lb's routes to them.
     fn start_optional(
         &self,
         args: &UpArgs,
@@ -503,7 +502,8 @@ impl Services<'_> {
                 self.access.kv(self.kv_url, kv_client::Options::default())?,
                 self.bus_stop,
             );
-            // lb reaches the switches without a gateway. Otherwise nobody could start the last one again.
+            // lb reaches the switches without a gateway. Otherwise nobody could restart a gateway after all were
+            // stopped.
             let listener = chaos::control::open().await.context("no port for CHAOS (--chaos)")?;
             let route = lb::PathRoute::parse(&format!("/chaos={}", url(&listener)?));
             routes.push(route.map_err(anyhow::Error::msg)?);
@@ -518,7 +518,7 @@ impl Services<'_> {
             [("--target-url", gateway_urls.into()), ("--kv-url", self.kv_url.into())],
         )?;
         config.door = door(args, None);
-        // A user's own routes stay; the first one of a prefix wins.
+        // Routes that the user configured take precedence, because the first route for a prefix wins.
         config.routes.extend(routes);
         let parts = lb::Parts {
             access_log: Box::new(Above(std::io::stdout())),

@@ -134,7 +134,7 @@ impl Config {
 impl Config {
     pub(crate) fn credentials(&self) -> Result<Credentials, SettingError> {
         let mut credentials = self.client.credentials()?;
-        // Another program's variable SECRET must not stop the demo, so one that cannot be ours is ignored.
+        // `SECRET` may belong to another program. An invalid value is ignored, so that it does not stop the demo.
         if let (None, Ok(secret)) = (&credentials.authorization, self.secret.required()) {
             credentials.authorization = Some(Secret::new(secret).authorization(CUSTOMER, DEFAULT_TENANT));
         }

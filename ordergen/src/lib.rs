@@ -90,7 +90,7 @@ pub async fn run_and_report(config: Config, shutdown: Shutdown) -> anyhow::Resul
     } else {
         String::new()
     };
-    // If nobody reads the pipe any more, nothing is lost.
+    // A closed pipe is ignored, because nobody reads the report then.
     let _ = std::io::stdout().write_all(text.as_bytes());
     // The cycle may run for weeks. There, orders that were given up are part of the demonstration.
     let lost = if config.is_measured() {
@@ -309,7 +309,7 @@ impl Run {
             service,
         }) = done
         else {
-            // Stopped in the middle.
+            // The order's task was aborted or panicked.
             summary.unfinished += 1;
             return;
         };

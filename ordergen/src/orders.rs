@@ -45,7 +45,7 @@ impl Orders {
         let outside = (0..DRAWS_MAX)
             .map(|_| draw())
             .find(|at| self.no_fly.zone_of(*at).is_none());
-        // Almost no place is left. The gateway will refuse this order.
+        // No-fly zones cover almost the whole area. Fall back to the centre, which the gateway will most likely refuse.
         outside.unwrap_or(ROME.center())
     }
 

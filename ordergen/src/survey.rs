@@ -23,7 +23,7 @@ const PAGE: usize = 1_000;
 const BEFORE_MS: u64 = 60_000;
 /// Shortest pause between two checks of all orders.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Checking takes at most this share of the time (one in so many parts).
+/// The pause after a check is at least this multiple of its duration, which bounds the share of time spent checking.
 const LOOK_SHARE: u32 = 10;
 /// Most ids that are reported when something is wrong.
 const NAMED_MAX: usize = 10;
@@ -53,9 +53,9 @@ pub struct Verified {
 /// What [`Survey::track`] found.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Tracked {
-    /// From the order to the drone that takes it.
+    /// Time from an order's creation to its assignment.
     pub assigned: Percentiles,
-    /// From the order to its delivery.
+    /// Time from an order's creation to its delivery.
     pub delivered: Percentiles,
     /// Orders that ended as cancelled or failed.
     pub ended_otherwise: u64,
@@ -155,7 +155,8 @@ impl Survey<'_> {
             let is_accepted = ledger.accepted.contains_key(&record.id);
             missing.remove(record.id.as_str());
             let content = content_of(&record.order);
-            // Paging while records are added shows no record twice. If it did, it would still be one record.
+            // Paging should never return a record twice, even while records are added. If it does, that is not a
+            // duplicate order.
             if !seen.insert(record.id.clone()) || is_accepted || !ours.contains(&content) {
                 return;
             }

@@ -4,7 +4,7 @@
 //! 2. CAS the drone idle → busy, then the delivery pending → assigned. If the second fails, undo the first.
 //! 3. Release the locks in every case.
 //!
-//! The two compare-and-swaps keep writers apart. The locks only save work that would be in vain. [`super::take_back`] does the reverse.
+//! The two compare-and-swaps ensure correctness. The locks only avoid wasted work. [`super::take_back`] does the reverse.
 
 use std::sync::Arc;
 
@@ -76,7 +76,7 @@ pub(super) enum Outcome {
     /// The records no longer allow it, or somebody else was faster: nothing is changed.
     #[default]
     Overtaken,
-    /// The KV did not answer somewhere on the way. What it left half-done is found by reconciling.
+    /// The KV did not answer at some step. Reconciling finds any half-done work.
     Failed(KvError),
 }
 
@@ -90,8 +90,8 @@ pub(super) struct Context<'a> {
 }
 
 impl Engine {
-    /// Makes these assignments true, and takes over what was learnt in doing so. True when another round right away is worth its while. One that
-    /// fails concerns its order and drone only: others go on.
+    /// Carries out these assignments and updates the mirror with the records seen. A failure affects only its own order and drone. Returns
+    /// true if another round should follow at once.
     pub(super) async fn assign(&mut self, assignments: Vec<Assignment>, step: Step) -> bool {
         let now = self.now();
         let mut again = false;
@@ -126,7 +126,7 @@ impl Engine {
             .await
     }
 
-    /// Takes over what an attempt to assign learnt.
+    /// Updates the mirror and the metrics with the result of an attempt to assign.
     fn settle(&mut self, pair: &Assignment, attempt: Attempt, step: Step, now: f64) {
         if let Some(drone) = attempt.drone {
             self.mirror.put_drone(drone);
@@ -147,7 +147,7 @@ impl Engine {
         self.note_outcome(pair, attempt.outcome, "assignment", now);
     }
 
-    /// Takes note of an attempt that came to nothing: who is looked at again, and who is left alone for a while.
+    /// Handles a failed attempt: schedules its order and drone to be read again, or skips them for a while, or both.
     pub(super) fn note_outcome(&mut self, pair: &Assignment, outcome: Outcome, what: &'static str, now: f64) {
         match outcome {
             Outcome::Done => return,
@@ -171,7 +171,7 @@ impl Engine {
 }
 
 impl Context<'_> {
-    /// As [`Self::attempt`], as a span of the order's trace, which its calls of the KV belong to.
+    /// Runs [`Self::attempt`] in a span of the order's trace. Its KV calls belong to that span.
     async fn attempt_traced(&self, pair: &Assignment, step: Step, mut span: Span, tracer: &Tracer) -> Attempt {
         let scope = Scope::new(span.context().clone(), tracer);
         let attempt = trace::within(scope, self.attempt(pair, step, &span)).await;
@@ -189,10 +189,10 @@ impl Context<'_> {
         let mut ops: Vec<BatchOp> = locks.iter().map(|name| self.lock(name)).collect();
         ops.push(op::get(keys::delivery(&pair.delivery_id)));
         ops.push(op::get(keys::drone(&pair.drone_id)));
-        // In order: what is read is read under both locks.
+        // The batch is ordered, so both reads happen under both locks.
         let results = match self.store.batch(ops, true).await {
             Ok(results) => results,
-            // A lock that was taken without our learning its token frees itself.
+            // A lock may have been taken although its token never arrived. It expires by its TTL.
             Err(error) => {
                 return Attempt::failed(error);
             }
@@ -246,7 +246,7 @@ impl Context<'_> {
         let delivery = read::<Delivery>(results.pop());
         match (delivery, drone) {
             (Ok(Some(delivery)), Ok(Some(drone))) => match step {
-                // Boxed: what goes on in here is large, and several go on at once.
+                // Boxed, because these futures are large and several run at once.
                 Step::TakeBack => Box::pin(self.take_back(pair, delivery, drone, span)).await,
                 _ => Box::pin(self.give(pair, delivery, drone, step, span)).await,
             },
@@ -268,7 +268,7 @@ impl Context<'_> {
         span: &Span,
     ) -> Attempt {
         let fit = fitness(&drone.record, &delivery.record, self.now, self.zones, self.rules);
-        // The drone that had it a moment ago was fit when it took it.
+        // A give-back skips the fitness check: the drone was fit when it first took the order.
         let is_fit = fit.is_ok() || step == Step::GiveBack;
         let (true, Ok(busy), Ok(mut assigned)) = (
             is_fit,
@@ -317,7 +317,7 @@ impl Context<'_> {
                 return Attempt::failed(error);
             }
         };
-        // In order: the delivery is only touched once the drone is ours.
+        // The batch is ordered, so the delivery is only written after the drone's CAS has succeeded.
         let mut results = match self.store.batch(ops, true).await {
             Ok(results) => results,
             Err(error) => {
@@ -343,7 +343,7 @@ impl Context<'_> {
                 drone: Some(busy),
                 outcome: Outcome::Done,
             },
-            // It may yet take effect: undoing the drone now could leave a delivery with a drone that flies another.
+            // The write may still take effect. Freeing the drone now could leave the delivery assigned to a drone that flies another one.
             Some(Err(error)) if error.is_outcome_unknown() => Attempt {
                 drone: Some(busy),
                 outcome: Outcome::Failed(error),
@@ -391,7 +391,7 @@ impl Context<'_> {
         }
     }
 
-    /// Frees the drone again. When that fails too, reconciling finds a busy drone whose delivery is not its own.
+    /// Frees the drone again. If that fails too, reconciling finds a drone that is busy with a delivery not assigned to it.
     pub(super) async fn undo(&self, pair: &Assignment, busy: Stored<Drone>) -> Option<Stored<Drone>> {
         let mut stored = busy;
         for _ in 0..CAS_ATTEMPTS {
@@ -412,7 +412,7 @@ impl Context<'_> {
     }
 }
 
-/// The records of an attempt, as read and as step.
+/// The two records of an attempt, as read and as they are to be written.
 struct PairUpdate {
     delivery: Stored<Delivery>,
     drone: Stored<Drone>,
@@ -420,7 +420,7 @@ struct PairUpdate {
     busy: Drone,
 }
 
-/// The record out of a read; `None` when it is absent or cannot be understood (which refreshing will complain about).
+/// Parses the result of a read. Returns `None` if the record is absent or invalid; the next refresh logs invalid ones.
 fn read<T: serde::de::DeserializeOwned>(result: Option<OpResult>) -> Result<Option<Stored<T>>, KvError> {
     match result {
         Some(OpResult::Got(Some(found))) => Ok(parse(found).ok()),

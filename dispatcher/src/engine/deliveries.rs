@@ -1,4 +1,4 @@
-//! Changes of deliveries: fail those that nobody can fly, advance those whose drone has got somewhere, and clean up after those that ended.
+//! Changes deliveries: fails those that no drone can fly, advances those whose drone has made progress, and cleans up after ended ones.
 
 use domain::delivery::{Delivery, DeliveryStatus, REASON_NO_FLY_ZONE, REASON_OUT_OF_AREA, REASON_OUT_OF_RANGE};
 use domain::events::DeliveryEvent;
@@ -11,7 +11,7 @@ use crate::fleet::{Change, DroneChange};
 use crate::mirror::Stored;
 use crate::traces;
 
-/// A delivery's next record, and what there will be to tell.
+/// A delivery's next record, and the events to publish for it.
 pub(super) struct Transition {
     pub(super) next: Delivery,
     pub(super) events: Vec<DeliveryEvent>,
@@ -34,8 +34,8 @@ impl Transition {
 }
 
 impl Engine {
-    /// Looks once at each new order, and again when the zones have changed: outside the area, in a no-fly zone, or out of everybody's range,
-    /// it fails at once instead of waiting for ever; else it counts from now on.
+    /// Checks each new order once, and again when the zones change. An order outside the area, in a no-fly zone or beyond every drone's
+    /// range fails at once instead of waiting for ever. Any other order is marked as flyable.
     pub(super) async fn screen(&mut self) -> Result<(), KvError> {
         let now = self.now();
         let (zones, energy) = (&self.zones, &self.parts.rules.energy);
@@ -65,7 +65,7 @@ impl Engine {
         self.change_deliveries(failed).await.map(drop)
     }
 
-    /// Advances every delivery whose drone has got somewhere.
+    /// Advances every delivery whose drone has started to move or has arrived.
     pub(super) async fn advance(&mut self) -> Result<(), KvError> {
         let now = self.now();
         let eps_km = self.parts.rules.arrive_eps_km;
@@ -80,9 +80,9 @@ impl Engine {
         self.change_deliveries(steps).await.map(drop)
     }
 
-    /// Marks drones that have been silent for too long as lost and takes their orders from them; takes back who is heard of again.
-    /// The drone comes first: from then on it flies nothing, whoever it is that looks at it. A crash in between is made good by
-    /// the next round, for which an order of a lost drone is reason enough.
+    /// Marks drones as lost that have been silent for too long, and takes their orders from them. Lost drones that report again return to
+    /// service. The drone's record is written first, so that every reader sees that it flies nothing. After a crash in between, the next
+    /// round finishes the job, because it handles every order whose drone is lost.
     pub(super) async fn lose_silent(&mut self) -> Result<(), KvError> {
         let now = self.now();
         let drones = self.mirror.drones.values().map(|stored| &stored.record);
@@ -99,8 +99,8 @@ impl Engine {
         self.change_deliveries(taken).await.map(drop)
     }
 
-    /// Makes transitions true, each by CAS from the record in the mirror, and tells about them; whatever has ended frees its
-    /// drone and loses its open entry. Answers the ids of those that took place.
+    /// Applies transitions, each by CAS from the record in the mirror, and publishes their events. An ended delivery frees its drone and
+    /// loses its open entry. Returns the ids of the deliveries that changed.
     pub(super) async fn change_deliveries(&mut self, transitions: Vec<Transition>) -> Result<Vec<String>, KvError> {
         let mut ops = Vec::new();
         let mut sent = Vec::new();
@@ -125,7 +125,7 @@ impl Engine {
         let now = self.now();
         let results = self.batch(ops).await;
         if results.is_err() {
-            // Nobody knows which of them took place.
+            // It is unknown which of the writes took effect.
             for (_, span) in &mut sent {
                 span.failed("the KV did not say what became of it");
             }
@@ -150,7 +150,7 @@ impl Engine {
                     self.mirror.put_order(Stored { record: next, version }, now);
                 }
                 Ok(swap) => {
-                    // Somebody else took the step, or another one.
+                    // Another writer made this transition, or a different one.
                     span.discard();
                     self.parts.metrics.lost_race("delivery");
                     self.adopt_delivery(&next.id, &swap, now);
@@ -166,8 +166,8 @@ impl Engine {
         Ok(changed)
     }
 
-    /// Frees the drones of deliveries that have ended, then removes their open entries: in this order, so that a crash in
-    /// between leaves an entry that leads back here.
+    /// Frees the drones of ended deliveries, then removes their open entries. In this order, a crash in between leaves the entry behind, so
+    /// a later sweep finds the delivery again.
     pub(super) async fn finish(&mut self, ended: Vec<Delivery>) -> Result<(), KvError> {
         let release = |delivery: &Delivery| {
             let change = Change::Release {
@@ -188,7 +188,7 @@ impl Engine {
         self.batch(ops).await.map(drop)
     }
 
-    /// Takes over what a refused CAS found.
+    /// Updates the mirror with the record that a refused CAS returned.
     pub(super) fn adopt_delivery(&mut self, id: &str, swap: &Swap, now: f64) {
         match swap.found::<Delivery>(&keys::delivery(id)) {
             Ok(Some(found)) => self.mirror.put_order(Stored::from(found), now),

@@ -76,17 +76,17 @@ pub struct Engine {
     sweep_due: Timer,
     reconcile_due: Timer,
     outlook_due: Timer,
-    /// Where the next sweep of `open:` goes on; `None` from the start.
+    /// The key after which the next sweep of `open:` continues; `None` starts from the beginning.
     sweep_after: Option<String>,
     /// Records that the last sweep page read.
     swept: usize,
     /// Orders whose record must be read again before anything is decided about them.
     reread: BTreeSet<String>,
-    /// Open entries without a readable record: since when.
+    /// Open entries without a readable record, and when each was first seen.
     orphans: HashMap<String, f64>,
-    /// Contradictions between drones and deliveries: since when.
+    /// Contradictions between drones and deliveries, and when each was first seen.
     suspects: HashMap<reconcile::Suspect, f64>,
-    /// Orders and drones that somebody else has locked, or whose keys do not answer: until when they are left alone.
+    /// Orders and drones to skip, and until when. Another writer has locked them, or requests for their keys fail.
     hold_off: HashMap<String, f64>,
     surplus_since: Option<f64>,
     swaps_due: Timer,
@@ -166,7 +166,7 @@ impl Engine {
         Ok(RoundReport { again })
     }
 
-    /// What would be news about each flying drone: see [`crate::hints::Inbox`].
+    /// Which updates of each flying drone should trigger a round: see [`crate::hints::Inbox`].
     #[must_use]
     pub fn watches(&self) -> HashMap<String, Watch> {
         self.mirror.watches()
@@ -178,7 +178,7 @@ impl Engine {
         self.status_of(id) == Some(DeliveryStatus::Pending)
     }
 
-    /// What the mirror has of the order `id`; `None` when it does not know it.
+    /// The status of the order `id` in the mirror; `None` if the mirror does not have it.
     #[must_use]
     pub fn status_of(&self, id: &str) -> Option<DeliveryStatus> {
         self.mirror.orders.get(id).map(|order| order.stored.record.status)
@@ -188,7 +188,7 @@ impl Engine {
         self.parts.clock.now_unix_sec()
     }
 
-    /// Wakes drones where the fleet is too small for what waits.
+    /// Wakes drones if the active fleet is too small for the waiting orders.
     async fn wake(&mut self) -> Result<(), KvError> {
         let Some(autoscale) = self.parts.rules.autoscale else {
             return Ok(());
@@ -219,8 +219,8 @@ impl Engine {
         self.change_drones(changes).await.map(drop)
     }
 
-    /// Whether the next plan is to look for swaps. Without news a plan that was the best still is, so there is nothing to find out while nobody
-    /// waits; and in large fleets not every event is worth a look at all that fly.
+    /// Whether the next plan should look for swaps. If nothing has changed and no order waits, the last plan is still the best. Searches
+    /// are also rate-limited, because a large fleet cannot afford one per event.
     fn wants_swaps(&mut self, now: f64) -> bool {
         let changes = Some(self.mirror.changes());
         let is_news = self.swaps_seen != changes || self.mirror.pending().next().is_some();
@@ -267,8 +267,8 @@ impl Engine {
         Ok(again || applied.iter().any(|change| change.change.frees()))
     }
 
-    /// Makes changes of drones true, each by CAS, and answers which took place. Losing a race against the simulator, which
-    /// writes the same records, is normal: the change is then tried on what is there now, as long as it still applies.
+    /// Applies drone changes, each by CAS, and returns those that took effect. The simulator writes the same records, so losing a race is
+    /// normal. The change is then retried on the new record, as long as it still applies.
     async fn change_drones(&mut self, changes: Vec<DroneChange>) -> Result<Vec<DroneChange>, KvError> {
         let mut todo = changes;
         let mut applied = Vec::new();
@@ -349,7 +349,7 @@ impl Engine {
         }
     }
 
-    /// Takes over what a refused CAS found. False when there is nothing (readable) any more.
+    /// Updates the mirror with the record that a refused CAS returned. Returns false if it is absent or unreadable.
     fn adopt_drone(&mut self, id: &str, swap: &Swap) -> bool {
         match swap.found::<Drone>(&keys::drone(id)) {
             Ok(Some(found)) => {
@@ -397,8 +397,7 @@ impl Engine {
         }
     }
 
-    /// Logs that something was not done for want of the KV: loudly once in a while, since it fails for many at once and is
-    /// tried again every round.
+    /// Logs a failed KV operation. Only an occasional one is a warning, because an outage fails many at once and every round retries them.
     fn note_failure(&mut self, what: &str, id: &str, error: &KvError) {
         let now = self.now();
         if self.complaints.may(what, now) {
@@ -416,7 +415,7 @@ impl Engine {
     }
 }
 
-/// A record of type `T` out of what the KV holds, or why not.
+/// Parses a value from the KV as a record of type `T`.
 fn parse<T: DeserializeOwned>(found: Versioned<Value>) -> Result<Stored<T>, serde_json::Error> {
     let version = found.version;
     serde_json::from_value(found.value).map(|record| Stored { record, version })

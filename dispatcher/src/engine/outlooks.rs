@@ -11,8 +11,8 @@ use crate::limits::{OUTLOOK_AFTER_SEC, OUTLOOK_WRITES_MAX};
 use crate::outlook;
 
 impl Engine {
-    /// Writes the outlooks that are news, at most [`OUTLOOK_WRITES_MAX`], those told longest ago first. They are no steps in an order's
-    /// life: nothing is published, and one that loses a race is simply out of date.
+    /// Writes the outlooks that have changed enough, at most [`OUTLOOK_WRITES_MAX`], the least recently written first. An outlook is not a
+    /// state transition: nothing is published, and a write that loses a race is dropped as outdated.
     pub(super) async fn tell_outlooks(&mut self, waiting: HashMap<String, Outlook>) -> Result<(), KvError> {
         let now = self.now();
         self.outlook_due.done(now);

@@ -99,8 +99,8 @@ pub(super) fn repair(
     }
 }
 
-/// The drone goes on with the parcel if its battery takes it there; else it has to charge first, which [`charging::with_parcels`] sees to. One
-/// that is full where it charges, and still cannot, never will.
+/// The drone resumes the delivery if its battery is enough. Otherwise it must charge first, which [`charging::with_parcels`] arranges. If
+/// even a full battery at its charge point is not enough, the delivery fails.
 fn carry_on(drone: &Drone, delivery: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Repair {
     if charging::can_carry_on(drone, delivery.destination, zones, rules) {
         let resume = Change::Resume {
@@ -218,7 +218,7 @@ impl Engine {
                     .as_ref()
                     .filter(|id| !self.mirror.orders.contains_key(*id))
             {
-                // An open order that no sweep lists: give it back its entry.
+                // The order is open but missing from the mirror, so restore its open entry.
                 self.ensure_open_entry(id, now).await?;
             }
             let record = delivery.as_ref().map(|stored| stored.record.clone());

@@ -35,7 +35,7 @@ impl Engine {
         let Some(found) = found else { return Ok(()) };
         match parse::<ZonesConfig>(found) {
             Ok(zones) => match zones.record.check() {
-                // Equal ones have computed their ways already.
+                // Keep the current zones if they are equal, because they have cached their routes.
                 Ok(()) if zones.record == self.zones => {}
                 Ok(()) => {
                     self.zones = zones.record;
@@ -99,7 +99,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Takes over a drone's record and answers its id, if it is one.
+    /// Puts a drone's record into the mirror and returns its id. Returns `None` if the record is invalid.
     fn take_drone(&mut self, found: Versioned<Value>) -> Option<String> {
         let key = found.key.clone();
         let id = keys::drone_id(&key)?;
@@ -126,7 +126,7 @@ impl Engine {
     pub(super) async fn refresh_orders(&mut self, hinted: BTreeSet<String>) -> Result<(), KvError> {
         let now = self.now();
         let mut wanted = hinted;
-        // With a full mirror new orders wait for the sweep, whose turn comes when older ones have ended.
+        // If the mirror is full, new orders are left to a later sweep, after older ones have ended.
         let mut room = MIRROR_ORDERS_MAX.saturating_sub(self.mirror.orders.len());
         wanted.retain(|id| {
             let wanted = room > 0 && !self.mirror.orders.contains_key(id);
@@ -208,7 +208,7 @@ impl Engine {
         Ok(listed)
     }
 
-    /// Reads these orders' records into the mirror; answers which have none, and which have ended.
+    /// Reads these orders' records into the mirror. Returns the ids without a record, and the ids of ended orders.
     async fn read_orders(&mut self, ids: &BTreeSet<String>, now: f64) -> Result<(Vec<String>, Vec<String>), KvError> {
         let results = self
             .batch(ids.iter().map(|id| op::get(keys::delivery(id))).collect())
@@ -261,7 +261,7 @@ impl Engine {
             let seen_since = self.orphans.get(&entry.id).copied().unwrap_or(now);
             let since = entry.written_at.unwrap_or(seen_since).min(seen_since);
             if now - since > ORPHAN_AFTER_SEC {
-                // Only the very entry that was read: a gateway that tries the order again writes a new one.
+                // Delete only the version that was read, because a gateway that retries the order writes a new entry.
                 ops.push(op::delete_version(keys::open(&entry.id), &entry.version));
                 removed.push(entry.id.clone());
             } else {
@@ -279,7 +279,7 @@ impl Engine {
         }
         tracing::info!(orders = ?removed, "removed open entries that never got a record");
         self.parts.metrics.repair("orphan_entry");
-        // A record that came at this very moment must not be left without its entry.
+        // A record may have been written just before the delete. Its entry must be restored.
         let late = self
             .batch(removed.iter().map(|id| op::get(keys::delivery(id))).collect())
             .await?;

@@ -8,9 +8,11 @@ use super::Engine;
 use crate::policy::{Snapshot, may_be_taken_back};
 
 impl Engine {
-    /// The snapshot of now. Left out are orders and drones that are left alone for a while; orders that a drone is busy with though they wait, an
-    /// assignment that is half made, which reconciling finishes; and drones that an order is given to and that do not hold it: they go on with it, or
-    /// charge for it, as reconciling decides.
+    /// The current snapshot. It leaves out:
+    ///
+    /// - Orders and drones that are held off for a while.
+    /// - Pending orders that a drone is already busy with. Reconciling finishes these half-made assignments.
+    /// - Drones that an order names but that do not hold it. Reconciling decides whether they resume it or charge for it.
     pub(super) fn snapshot(&self, now: f64, wants_swaps: bool) -> Snapshot<'_> {
         let (mirror, rules) = (&self.mirror, &self.parts.rules);
         let free_to_touch = |id: &str| !self.hold_off.contains_key(id);

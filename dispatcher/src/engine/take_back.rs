@@ -26,8 +26,9 @@ use crate::policy::{Assignment, is_at_pickup, may_be_taken_back};
 use crate::traces;
 
 impl Engine {
-    /// Takes these orders back from their drones and makes `assignments` true, except those for whose order or drone that failed. Who then is left
-    /// without what it was taken for goes back to where it was. True when another round right away is worth its while.
+    /// Takes these orders back from their drones, then carries out `assignments`. An assignment is skipped if the take-back of its order or
+    /// drone failed. If that leaves a separated order and drone both without a new partner, they are paired again. Returns true if another
+    /// round should follow at once.
     pub(super) async fn swap(&mut self, taken_back: Vec<Assignment>, mut assignments: Vec<Assignment>) -> bool {
         if taken_back.is_empty() {
             return self.assign(assignments, Step::Assign).await;
@@ -94,7 +95,7 @@ impl Context<'_> {
             Ok(ops) => ops,
             Err(error) => return Attempt::failed(error),
         };
-        // In order: the drone is only freed once the order is no longer its own.
+        // The batch is ordered, so the drone is only freed after the order has stopped naming it.
         let mut results = match self.store.batch(ops, true).await {
             Ok(results) => results,
             Err(error) => return Attempt::failed(error),
@@ -111,7 +112,7 @@ impl Context<'_> {
         };
         let drone = match second {
             Some(Ok(Swap::Done(version))) => Some(Stored { record: idle, version }),
-            // Who flies the drone wrote in between.
+            // The drone's simulator or autopilot wrote its record in between.
             Some(Ok(refused)) => match found_drone(&refused, pair) {
                 Some(there) if is_at_pickup(&there.record, &delivery.record, self.rules) => {
                     return self.restore(pair, delivery.record, waiting, there).await;
@@ -132,8 +133,8 @@ impl Context<'_> {
         }
     }
 
-    /// The drone came to the pick-up at this very moment: it gets its order again, and no swap is counted. The history keeps
-    /// both steps, because watchers have seen the order wait.
+    /// Gives the order back to a drone that reached the pick-up during the take-back. No swap is counted. The history keeps both steps,
+    /// because watchers have seen the order as pending.
     async fn restore(
         &self,
         pair: &Assignment,
@@ -162,7 +163,7 @@ impl Context<'_> {
         let (delivery, drone) = if let Swap::Done(version) = swap {
             (Some(Stored { record, version }), Some(drone))
         } else {
-            // Somebody else has it, or it was cancelled.
+            // Another drone has the order, or it was cancelled.
             let found = swap.found::<Delivery>(&key).ok().flatten();
             let delivery = found.map(Stored::from);
             (delivery, self.undo(pair, drone).await)

@@ -1,4 +1,4 @@
-//! Where and when a drone will be free, and with how much battery, as its record and its order let one expect.
+//! Forecasts from a drone's record and its order where and when it will be free, and with how much battery.
 
 use domain::delivery::{Delivery, Leg};
 use domain::drone::{Drone, DroneStatus};
@@ -68,7 +68,7 @@ impl<'a> Forecast<'a> {
                     forecast.charge(charge, snapshot.zones, rules);
                 }
             }
-            // It may be given an order now, as an idle one.
+            // A drone that tops up can take an order now, like an idle one.
             DroneStatus::Charging if is_free(drone) && drone.battery > rules.critical_battery_pct => {
                 return Some(forecast);
             }
@@ -81,7 +81,7 @@ impl<'a> Forecast<'a> {
         if let Some(until) = drone.freeze_until {
             forecast.free_in_min += rules.pace.minutes((until - snapshot.now).max(0.0));
         }
-        // Not free even if it is due this very moment.
+        // Zero would mean free, and this drone is not free yet even if its forecast time has come.
         forecast.free_in_min = forecast.free_in_min.max(f64::MIN_POSITIVE);
         forecast.free_in_min.is_finite().then_some(forecast)
     }
@@ -110,7 +110,7 @@ impl<'a> Forecast<'a> {
     }
 
     pub(crate) fn charge(&mut self, at: Point, zones: &ZonesConfig, rules: &Rules) {
-        // A drone stands a few metres beside the plug, and charges there.
+        // A drone within a few metres of the charge point charges where it stands.
         if !self.at.is_at_charge(at) {
             self.fly(at, zones, rules);
         }

@@ -51,18 +51,19 @@ pub struct Assignment {
 /// What a policy decided.
 #[derive(Debug, Default)]
 pub struct Plan<'a> {
-    /// Orders to be taken back from the drone that flies to their pick-up, with that drone, oldest first: before the assignments, in which the
-    /// order or the drone occurs.
+    /// Orders to take back from the drone that flies to their pick-up, each with that drone, oldest first. This is done before the
+    /// assignments, which reuse the order or the drone.
     pub taken_back: Vec<Assignment>,
-    /// To be made true, oldest order first.
+    /// Assignments to carry out, oldest order first.
     pub assignments: Vec<Assignment>,
-    /// Orders that wait for a drone that flies or charges yet, oldest first. Nothing is reserved by it: the next plan may decide otherwise.
+    /// Orders that wait for a drone that is still flying or charging, oldest first. This reserves nothing: the next plan may decide
+    /// otherwise.
     pub promised: Vec<Promise>,
     /// Orders that were looked at and got no drone, oldest first.
     pub unserved: Vec<&'a Delivery>,
     /// Per idle drone, the orders it has too little battery for.
     pub misses: BTreeMap<&'a str, Vec<&'a str>>,
-    /// Why this is the plan of `greedy` though another one was asked for.
+    /// Set if the chosen policy gave up and `greedy` made this plan. It holds the reason.
     pub fell_back: Option<Stopped>,
 }
 
@@ -156,8 +157,8 @@ pub fn fitness(drone: &Drone, order: &Delivery, now: f64, zones: &ZonesConfig, r
     ))
 }
 
-/// Whether `order` may be taken back from `drone`, which holds it: before the pick-up, not too often, and not from one that is there already or
-/// that nobody moves.
+/// Whether `order` may be taken back from `drone`, which holds it. The parcel must not be picked up yet, and the order must be below its
+/// swap limit. The drone must be neither frozen nor already at the pick-up.
 #[must_use]
 pub fn may_be_taken_back(order: &Delivery, drone: &Drone, now: f64, rules: &Rules) -> bool {
     order.swaps < rules.swaps_max
@@ -307,7 +308,7 @@ mod tests {
                 let order = orders.iter().find(|order| order.id == assignment.delivery_id).unwrap();
                 prop_assert!(fitness(drone, order, 0.0, &zones, &rules).is_ok());
             }
-            // Nobody who is fit stands by while an order waits.
+            // No fit drone stays idle while an order waits.
             for order in &plan.unserved {
                 for drone in drones.iter().filter(|drone| !used.contains(&drone.id)) {
                     prop_assert!(fitness(drone, order, 0.0, &zones, &rules).is_err());

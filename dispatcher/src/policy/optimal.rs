@@ -26,11 +26,12 @@ use super::{Assignment, Plan, Promise, Snapshot, Unfit, check, greedy};
 use crate::chargers::Chargers;
 use crate::rules::Rules;
 
-/// Minutes added to the cost of a drone that is not free yet, per minute that the order has waited. Its forecast may be wrong for ever (a drone that
-/// does not move), and an order must not wait for it beside a free drone.
+/// Minutes added to the cost of a drone that is not free yet, per minute that the order has waited. A forecast can stay wrong for ever, for
+/// example if the drone does not move. An order must not keep waiting for that drone while another is free.
 pub const DISTRUST: f64 = 0.25;
 
-/// Minutes by which an order may be farther per minute that it waited. More than is best for the mean: it halves the longest waits.
+/// Extra minutes of distance that are accepted for an order, per minute that it has waited. The value is above the optimum for the mean
+/// wait, because it halves the longest waits.
 pub const AGEING: f64 = 0.1;
 
 /// Weights of the minutes until the pick-up of orders that are low, normal, high and critical.
@@ -39,21 +40,21 @@ pub const PRIORITY_WEIGHTS: [f64; 4] = [0.5, 1.0, 2.0, 4.0];
 /// Weight that an order gains as its deadline comes near.
 pub const DEADLINE_WEIGHT: f64 = 2.0;
 
-/// The deadline begins to count when what is left, less the loaded leg, is less than so many minutes of flight; the weight is full when nothing
-/// is left, and stays so.
+/// A deadline starts to count when the time left, minus the loaded leg, falls below this many minutes of flight. Its weight is full from
+/// the moment that no time is left.
 pub const DEADLINE_AHEAD_MIN: f64 = 60.0;
 
-/// Minutes added to the cost of leaving an order without a drone, per weight above 1. More than pick-ups take, so that the weightier order is served
-/// even if it is farther.
+/// Minutes added to the cost of leaving an order without a drone, per unit of weight above 1. This is longer than any usual pick-up, so the
+/// more urgent order is served even if it is farther away.
 pub const HEAD_START_MIN: f64 = 100.0;
 
 /// Drones that will be free within so many minutes of flight are counted in.
 pub const LOOK_AHEAD_MIN: f64 = 60.0;
 
-/// The deadline of a plan, in steps of [`Optimal::plan_within`]: some tenths of a second.
+/// The work limit of a plan, in steps of [`Optimal::plan_within`]. It equals a few tenths of a second.
 pub const WORK_MAX: u64 = 20_000_000;
 
-/// The settings of the policy. What differs from those of the reference world: drones stay where they are until they get an order.
+/// The settings of the policy. Unlike in the reference simulation, drones stay where they are until they get an order.
 #[must_use]
 pub fn settings(rules: &Rules) -> OptimalSettings {
     OptimalSettings {
@@ -68,7 +69,7 @@ pub fn settings(rules: &Rules) -> OptimalSettings {
     }
 }
 
-/// The plan; when there is too much to decide without swaps, and with more still that of `greedy`.
+/// Makes the plan. If that exceeds the work limit, it tries again without swaps, and then falls back to `greedy`.
 pub(super) fn plan<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Plan<'a> {
     plan_within(snapshot, rules, WORK_MAX)
 }
@@ -220,9 +221,9 @@ impl<'a> City<'a> {
         };
         let mut is_served = vec![false; self.waiting.len()];
         let mut is_taken = vec![false; self.fleet.len()];
-        // Orders and drones that get another partner now. The others go on as they do.
+        // Orders and drones that get a new partner now. The others continue unchanged.
         let (mut is_moved, mut is_redirected) = (is_served.clone(), is_taken.clone());
-        // Both lists come in the order of the orders, which is by age.
+        // Both lists are sorted by order, oldest first.
         for &(order, drone) in &decided.pickups {
             (is_served[order], is_taken[drone]) = (true, true);
             let is_kept = self.waiting[order].keeper == Some(drone);
@@ -233,8 +234,8 @@ impl<'a> City<'a> {
         }
         for &(order, drone) in &decided.promised {
             is_served[order] = true;
-            // An order under way keeps its drone even if it had better wait for another one, unless its own is needed elsewhere: the forecast may be
-            // wrong.
+            // An order under way keeps its drone even if waiting for another looks better, because the forecast may be wrong. It loses the
+            // drone only if that is needed elsewhere.
             if self.waiting[order].keeper.is_none() {
                 plan.promised.push(Promise {
                     pair: pair(order, drone),
@@ -269,7 +270,8 @@ impl<'a> City<'a> {
     }
 }
 
-/// The orders under way that may be taken back, with their weights and the drones that fly to them. Those take part from where they are.
+/// The orders under way that may be taken back, with their weights and their drones. Those drones are matched as if they were free at their
+/// current positions.
 fn flown<'a>(
     swappable: &[&'a Delivery],
     snapshot: &Snapshot<'a>,
@@ -307,7 +309,8 @@ fn weight(order: &Delivery, now: f64, zones: &ZonesConfig, rules: &Rules) -> f64
     wished + DEADLINE_WEIGHT * pressing
 }
 
-/// The orders that take part, oldest first, with their weights: of each class `PENDING_SCAN_LIMIT`, the weightiest and then the oldest.
+/// The orders that take part, oldest first, with their weights. Each class has at most `PENDING_SCAN_LIMIT`, chosen by highest weight and
+/// then by age.
 fn looked_at<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<(&'a Delivery, f64)> {
     let weighed = snapshot
         .pending
@@ -336,7 +339,7 @@ impl Costs<'_> {
     /// The cost of a pair beside the time until the pick-up.
     ///
     /// # Errors
-    /// [`Unfit`], the first reason why the pair may not be.
+    /// [`Unfit`], the first reason why the pair is not allowed.
     fn charge(&self, order: &Waiting<'_>, drone: &Forecast<'_>, is_kept: bool) -> Result<Charge, Unfit> {
         let rules = self.rules;
         let kind = drone.record.kind;
@@ -370,7 +373,7 @@ impl Costs<'_> {
         };
         let pickup_min = drone.free_in_min + pickup_km / km_per_min;
         let urgency_min = (order.weight - 1.0) * pickup_min;
-        // The policy reckons with the straight way.
+        // The policy assumes a straight line, so the detour is added here.
         let detour_km = pickup_km - drone.at.distance_km(order.record.origin);
         let detour_min = detour_km / km_per_min;
         Ok(Charge {

@@ -117,7 +117,7 @@ async fn a_drone_that_no_order_needs_tops_up_and_leaves_for_the_first_that_does(
     let taken = world.drone(1);
     assert_eq!(taken.current_delivery.as_ref(), Some(&id), "at once: {taken:?}");
     assert!((taken.charge_queue, taken.top_up) == (None, false) && taken.battery < 80.0);
-    // With another order waiting there is no time for it; afterwards it goes on until it is full.
+    // While another order waits, the drone does not top up. Afterwards it charges until it is full.
     let next = world.order(NEAR_B, NEAR_A, 1.0);
     assert!(world.until(60.0, delivered(&id)).await);
     world.step().await;
@@ -144,7 +144,7 @@ async fn who_tops_up_charges_for_a_long_order_that_needs_it_and_flies_it() {
     let long = world.order(NORTH_WEST, SOUTH_EAST, 1.0);
     world.step().await;
     assert!(!world.drone(1).top_up && world.drone(1).status == DroneStatus::Charging);
-    // No short one takes it from there before it has what the long one needs.
+    // A short order does not take the drone away before it has charged enough for the long one.
     let short = world.order(NEAR_A, NEAR_B, 1.0);
     assert!(world.until(120.0, delivered(&long)).await);
     assert!(world.until(120.0, delivered(&short)).await);

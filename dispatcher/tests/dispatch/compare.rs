@@ -30,7 +30,7 @@ struct Times {
     max: f64,
     to_pickup: f64,
     orders: usize,
-    /// Swaps per order, and the most of one.
+    /// The mean and the maximum number of swaps per order.
     swaps: (f64, u32),
 }
 
@@ -61,7 +61,7 @@ struct Charging {
     top_up_below_pct: f64,
 }
 
-/// As the demo has it.
+/// The demo's settings.
 const USUAL: Charging = Charging {
     per_tick_pct: 5.0,
     slots: 0,

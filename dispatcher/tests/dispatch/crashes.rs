@@ -1,4 +1,4 @@
-//! Dispatchers that are killed at any operation of the KV, and what their successors make of it.
+//! Dispatchers that are killed at any KV operation, and how their successors recover.
 
 use clap::ValueEnum;
 use dispatcher::policy::Policy;
@@ -82,7 +82,7 @@ proptest! {
     }
 }
 
-/// Seconds from when a dispatcher is killed at the operation `at` until its successor has found all orders their drones.
+/// Seconds from killing a dispatcher at operation `at` until its successor has assigned all orders.
 async fn take_over(policy: Policy, at: usize, mode: CrashMode) -> Option<f64> {
     let mut world = World::under(policy, 9, rules());
     world.km_per_step = 0.001;
@@ -105,7 +105,7 @@ async fn what_a_killed_dispatcher_was_at_is_taken_over_within_two_seconds() {
         for mode in [CrashMode::Before, CrashMode::After] {
             let mut at = 0;
             while let Some(took_sec) = take_over(*policy, at, mode).await {
-                // Promised are 3 s. The KV answers at once here.
+                // The promise is 3 s. The bound is tighter here, because this KV answers at once.
                 assert!(took_sec <= 2.0, "{took_sec} s after {mode:?} {at}");
                 at += 1;
             }

@@ -1,7 +1,7 @@
 //! No drone runs out of battery in the air: random cities of drones, orders, settings and mishaps.
 //!
-//! At every step each drone's battery must take it to the nearest charge point, and an order is only taken with the way home in the battery. In cities
-//! with no-fly zones nobody is ever inside one.
+//! At every step each drone must be able to reach the nearest charge point. It only takes an order if it also has the battery to reach a
+//! charge point afterwards. No drone is ever inside a no-fly zone.
 
 use dispatcher::hints::Hints;
 use dispatcher::policy::Policy;
@@ -54,7 +54,7 @@ fn place(world: &World, random: &mut StdRng) -> Point {
     }
 }
 
-/// Plays a city to its end; how many missions were flown, and the least battery that anybody had in the air.
+/// Runs a city to its end. Returns the number of missions flown, and the lowest battery of any drone in the air.
 async fn play(city: City) -> (usize, f64) {
     let mut random = StdRng::seed_from_u64(city.seed);
     let mut world = World::under(city.policy, city.drones, rules());
@@ -183,7 +183,7 @@ async fn tight_batteries_and_single_slots_fly_every_order_and_nobody_gets_empty(
             policy,
             drones: 9,
             charger_slots: 1,
-            // Round walls fewer orders are within range.
+            // Detours around walls put more orders out of range, so flying is cheaper there.
             battery_per_km: if walls { 1.7 } else { 2.2 },
             safety_margin_pct: 5.0,
             critical_battery_pct: 30.0,
@@ -195,7 +195,7 @@ async fn tight_batteries_and_single_slots_fly_every_order_and_nobody_gets_empty(
             seed,
         };
         let (missions, least_pct) = play(city).await;
-        // Some begin with no more than 1 % beyond the way home.
+        // Some drones start with only 1 % more than they need to reach a charge point.
         assert!(
             missions > 20 && least_pct > 0.9,
             "{missions} missions, least {least_pct} %"
@@ -203,7 +203,8 @@ async fn tight_batteries_and_single_slots_fly_every_order_and_nobody_gets_empty(
     }
 }
 
-/// Two orders called the only heavy drone back and forth between two charge points for ever: whichever was not promised it where it was.
+/// Regression test: two orders called the only heavy drone back and forth between two charge points for ever. The order that was not
+/// promised the drone always diverted it.
 #[tokio::test]
 async fn two_orders_do_not_call_a_charging_drone_back_and_forth() {
     let city = City {

@@ -8,7 +8,7 @@ use domain::drone::DroneStatus;
 
 use crate::support::{CrashMode, NEAR_A, NEAR_B, World, delivered, in_flight, rules};
 
-/// Who flies the drone does nothing with it for a while, and says nothing of it.
+/// Freezes the drone for a while: it neither moves nor reports.
 fn silence(world: &World, number: u32, seconds: f64) {
     let until = world.now() + seconds;
     world.edit_drone(number, |drone| drone.freeze_until = Some(until));
@@ -18,8 +18,8 @@ fn is_lost(world: &World, number: u32) -> bool {
     world.drone(number).status == DroneStatus::Lost
 }
 
-/// The drone of a flying order falls silent, is lost, and comes back; the dispatcher crashes in between. Answers the KV's
-/// operations from just before the loss on.
+/// The drone of a flying order falls silent, is lost, and comes back. The dispatcher crashes in between. Returns the number of KV
+/// operations since just before the loss.
 async fn lost_on_the_way(policy: Policy, loaded: bool, crash: Option<(usize, CrashMode)>) -> usize {
     // With swaps the order may well go to the drone that has come back.
     let rules = Rules {
@@ -53,7 +53,7 @@ async fn lost_on_the_way(policy: Policy, loaded: bool, crash: Option<(usize, Cra
     if loaded {
         assert_eq!(world.delivery(&id).reason.as_deref(), Some(REASON_DRONE_LOST));
     }
-    // It comes back, perhaps in the middle of the other's flight, and has no part in it.
+    // The lost drone comes back, perhaps while the other one is flying, and does not get the order back.
     world.edit_drone(lost, |drone| drone.freeze_until = None);
     let is_back = |world: &World| world.drone(lost).status == DroneStatus::Idle;
     assert!(world.until(15.0, is_back).await, "{:?}", world.drone(lost));

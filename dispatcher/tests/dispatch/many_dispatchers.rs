@@ -38,7 +38,7 @@ async fn two_dispatchers_never_give_one_order_two_drones() {
         assert!(all(&world));
         world.until(5.0, |_| false).await;
         world.check_at_rest();
-        // Each transition was told exactly once.
+        // Each transition was published exactly once.
         assert_eq!(world.message_kinds(&orders[0]).len(), 4);
     }
 }

@@ -39,14 +39,14 @@ async fn a_cancelled_order_frees_its_drone_even_if_the_gateway_died() {
 async fn contradictions_are_repaired() {
     let mut world = World::new(7, rules());
     world.km_per_step = 0.01;
-    // Busy with an order that never was.
+    // Busy with an order that never existed.
     world.edit_drone(2, |drone| *drone = drone.take("0000-gone").unwrap());
     // Busy with nothing at all.
     world.edit_drone(3, |drone| drone.status = DroneStatus::Busy);
     // A half-made assignment: the drone is busy with an order that still waits.
     let half = world.order(NEAR_B, NEAR_A, 1.0);
     world.edit_drone(4, |drone| *drone = drone.take(&half).unwrap());
-    // The order has been locked by whoever died there.
+    // The dispatcher that died in this assignment still holds the order's lock.
     world.kv.hold_lock(&keys::delivery_lock(&half), 1.0);
     for number in [1, 7] {
         world.edit_drone(number, |drone| drone.status = DroneStatus::Inactive);
@@ -113,7 +113,7 @@ async fn taken_under_way(policy: Policy, battery: f64) -> (World, String) {
 async fn a_drone_with_a_parcel_on_board_and_too_little_battery_charges_before_it_goes_on() {
     for policy in Policy::value_variants() {
         let (mut world, id) = taken_under_way(*policy, 22.0).await;
-        // Others would like to have it meanwhile.
+        // Another order competes for the drone meanwhile.
         let other = world.order(NEAR_A, NEAR_B, 1.0);
         assert!(
             world
@@ -145,8 +145,8 @@ async fn a_parcel_that_not_even_a_full_battery_takes_there_fails() {
     assert_eq!(world.delivery(&id).reason.as_deref(), Some(REASON_DRONE_LOST));
 }
 
-/// A city in which whoever was at work died half-way, in every way there is; a dispatcher that is itself killed at its operation `crash`
-/// while it mends all that. Answers how many operations that took.
+/// Sets up every half-done state that a crash can leave. The dispatcher that repairs them is itself killed at its operation `crash`.
+/// Returns the number of operations that the repair took.
 async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> usize {
     let mut world = World::under(policy, 9, rules());
     world.km_per_step = 0.01;
@@ -162,7 +162,7 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
     // A drone taken, its order not yet given to it.
     let half = world.order(NEAR_B, NEAR_A, 1.0);
     world.edit_drone(1, |drone| *drone = drone.take(&half).unwrap());
-    // Two orders whose drone does not know: one still to be picked up, one on board.
+    // Two orders that name a drone that does not hold them: one before the pick-up, one on board.
     let unknown = given(&mut world, 2, 4.0);
     let loaded = given(&mut world, 3, 9.0);
     let flying = world.delivery(&loaded).first_movement(world.now()).unwrap();
@@ -189,7 +189,7 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
     for (number, id) in [(5, &cancelled), (6, &failed)] {
         world.edit_drone(number, |drone| *drone = drone.take(id).unwrap());
     }
-    // A drone lost, its order not yet taken from it; one busy with what never was, one with nothing.
+    // A lost drone that still has its order, a drone busy with a nonexistent order, and a drone busy without an order.
     let orphaned = given(&mut world, 8, 4.0);
     world.edit_drone(8, |drone| {
         drone.status = DroneStatus::Lost;
@@ -203,7 +203,7 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
     world.kv.set(&keys::open(&entry.id), &entry);
     let (at, mode) = crash.unwrap_or((usize::MAX, CrashMode::Before));
     world.kv.crash_at(at, mode);
-    // `World::check` sees to it that nothing of it lasts longer than it may.
+    // `World::check` asserts that no contradiction lasts too long.
     let has_its_drone = |world: &World, id: &str| {
         let record = world.delivery(id);
         let number = record.drone_id.as_deref().and_then(domain::drone::number_of);

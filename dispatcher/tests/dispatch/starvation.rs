@@ -82,7 +82,7 @@ async fn an_order_does_not_wait_beside_a_parked_drone() {
             world.edit_drone(number, |drone| drone.status = DroneStatus::Inactive);
         }
         world.km_per_step = 0.001;
-        // `optimal` would rather wait for one that is soon free, until it sees that it is not.
+        // `optimal` prefers to wait for a drone that should be free soon, until that forecast proves wrong.
         let patience_sec = if *policy == Policy::Greedy { 1.0 } else { 60.0 };
         for _ in 0..6 {
             let id = world.order(NEAR_A, NEAR_B, 1.0);
@@ -101,7 +101,7 @@ async fn a_sleeping_class_is_woken_for_its_order() {
     for policy in Policy::value_variants() {
         for status in [DroneStatus::Inactive, DroneStatus::Retiring] {
             let mut world = World::under(*policy, 6, rules());
-            // A fleet size that the awake ones fill already.
+            // The active drones already meet this fleet size.
             world.rules.autoscale = Some(autoscale(2));
             world.restart();
             for number in [1, 4] {

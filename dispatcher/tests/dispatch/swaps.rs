@@ -41,7 +41,7 @@ fn has(world: &World, drone_id: &str, id: &str) -> bool {
     record.status.has_drone() && record.drone_id.as_deref() == Some(drone_id)
 }
 
-/// The order goes over to the better drone, with a crash on the way; the operations of the KV that it took.
+/// The order passes to the better drone, with a crash on the way. Returns the number of KV operations that it took.
 async fn goes_over(crash: Option<(usize, CrashMode)>) -> usize {
     let (mut world, id) = on_its_way().await;
     a_better_one_wakes(&world);
@@ -101,7 +101,7 @@ async fn an_order_goes_over_to_a_better_drone_whatever_crashes_on_the_way() {
     }
 }
 
-/// Two drones on their ways to orders that would better be the other's.
+/// Two drones on their way to orders that they should swap.
 fn crossing() -> (World, [String; 2]) {
     let mut world = World::under(Policy::Optimal, 4, rules());
     world.km_per_step = 0.05;
@@ -249,7 +249,7 @@ async fn a_drone_that_arrives_at_any_moment_of_a_swap_keeps_its_order() {
     let (mut at, mut kept, mut restored) = (0, 0, 0);
     while let Some((before, after)) = race(at, Interruption::Arrival).await {
         if before.drone_id.as_deref() == Some("drone-1") {
-            // Whatever else is written, it is drone-1 that has it, as before.
+            // Whatever else was written, drone-1 still has the order.
             assert_eq!(
                 (after.drone_id.as_deref(), after.swaps),
                 (Some("drone-1"), 0),
@@ -277,7 +277,7 @@ async fn two_dispatchers_swap_without_harm_and_never_too_often() {
     let mut other = world.another_engine();
     let mut ids = Vec::new();
     for round in 0..1_500_u32 {
-        // Places that are spread evenly, without chance.
+        // Evenly spread places without randomness.
         if round < 900 && round % 12 == 0 {
             let spread = |step: f64| (f64::from(round) * step).fract();
             let place = |shift: f64| {
@@ -309,8 +309,8 @@ async fn two_dispatchers_swap_without_harm_and_never_too_often() {
     );
 }
 
-/// Seconds from when a dispatcher is killed at the operation `at` of a swap until the order has exactly one drone again; nothing if the
-/// swap is done before.
+/// Seconds from killing a dispatcher at operation `at` of a swap until the order has exactly one drone again. `None` if the swap ends
+/// before that operation.
 async fn made_good(at: usize, mode: CrashMode) -> Option<f64> {
     let (mut world, id) = on_its_way().await;
     a_better_one_wakes(&world);

@@ -66,7 +66,7 @@ impl Control {
     /// Serves it until `stop`.
     ///
     /// # Errors
-    /// None. The type is that of every service.
+    /// Never. The return type matches that of the other services.
     pub async fn serve(self, switches: Switches, stop: Shutdown) -> anyhow::Result<()> {
         let credentials = BASE64_STANDARD.encode(format!("{USER}:{}", self.password));
         let expected: Arc<str> = format!("Basic {credentials}").into();

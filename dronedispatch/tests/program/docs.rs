@@ -158,7 +158,7 @@ fn commands_have_their_flags() {
         let (flags, tables) = (flags(command), section.lines().filter(|line| line.starts_with("| `-")));
         for arg in &flags {
             let marked = format!("`{}`", flag(arg));
-            // Flags that many commands have stand once, before the first section.
+            // Flags that many commands share are documented once, before the first section.
             let common = COMMANDS.lines().take_while(|line| !line.starts_with("## "));
             let is_there = tables
                 .clone()

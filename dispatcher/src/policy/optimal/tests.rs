@@ -21,13 +21,13 @@ fn pooling() -> Rules {
     }
 }
 
-/// What is asked of the policy: orders, and drones with the order that each flies.
+/// The policy's input: orders, and drones with the order that each flies.
 struct Case {
     orders: Vec<Delivery>,
     fleet: Vec<Drone>,
     flown: Vec<Delivery>,
     now: f64,
-    /// 0: what is under way stays with its drone.
+    /// 0 turns swaps off.
     swaps_max: u32,
 }
 
@@ -74,7 +74,7 @@ impl Case {
         self
     }
 
-    /// Those under way that the rules let another drone have.
+    /// The orders under way that may be given to another drone.
     fn swappable(&self) -> Vec<&Delivery> {
         let holder = |order: &&Delivery| {
             self.fleet
@@ -121,7 +121,7 @@ impl Case {
         })
     }
 
-    /// Per order, whom it waits for.
+    /// The drone that each order waits for.
     fn promises(&self) -> Vec<(String, String)> {
         self.ask(|snapshot| {
             let plan = Policy::Optimal.plan(snapshot, &self.rules());
@@ -159,14 +159,14 @@ fn an_order_waits_for_a_drone_that_is_soon_free_next_door() {
     let delivering = drone(4, north(1.0), 90.0);
     let case = Case::new(vec![far.clone(), delivering], vec![order("a", ORIGIN, 1.0)]).flies(1, north(0.1));
     assert_eq!((case.pairs(), case.promises()), (vec![], vec![pair("a", "drone-4")]));
-    // One that has long to go is not waited for.
+    // The order does not wait for a drone that still has far to go.
     let case = Case::new(vec![far, drone(4, ORIGIN, 90.0)], vec![order("a", ORIGIN, 1.0)]).flies(1, north(-7.0));
     assert_eq!(case.pairs(), [pair("a", "drone-1")]);
 }
 
 #[test]
 fn guesses_are_not_believed_for_ever() {
-    // Nobody moves drone-4, and each plan takes it for nearly there.
+    // drone-4 never moves, so each plan expects it to arrive soon.
     let fleet = vec![drone(1, north(-8.0), 100.0), drone(4, north(1.0), 90.0)];
     let mut case = Case::new(fleet, vec![order("a", ORIGIN, 1.0)]).flies(1, north(0.1));
     assert_eq!(case.pairs(), []);
@@ -225,7 +225,7 @@ fn with_too_much_to_do_greedy_decides() {
 
 #[test]
 fn a_large_city_is_decided_within_the_deadline() {
-    // Places that are spread evenly, without chance: multiples of an irrational number.
+    // Evenly spread places without randomness: multiples of an irrational number.
     let spread = |number: u32, step: f64| (f64::from(number) * step).fract();
     let place = |number: u32| {
         Point::new(
@@ -314,7 +314,7 @@ fn the_urgent_one_is_served_first_and_nearest() {
         vec![at("a", 41.90, None), at("b", 41.93, Some(Priority::Normal))],
     );
     assert_eq!(case.pairs(), pair("a", "drone-1"));
-    // Two drones: the sum of the ways would be the same, so the nearer one goes to the urgent order.
+    // With two drones the total distance is the same either way, so the nearer one goes to the urgent order.
     let two = vec![near.clone(), drone(4, Point::new(41.94, 12.50), 90.0)];
     let case = Case::new(
         two,
@@ -325,7 +325,7 @@ fn the_urgent_one_is_served_first_and_nearest() {
         "{:?}",
         case.pairs()
     );
-    // Nobody waits for ever: old enough, a low one goes first.
+    // No order starves: a low-priority one goes first once it is old enough.
     let mut old = at("a", 41.90, Some(Priority::Low));
     old.timestamp = -3_600.0;
     let case = Case::new(vec![near], vec![old, at("b", 41.90, None)]);
@@ -366,7 +366,7 @@ fn of_more_than_are_looked_at_the_urgent_take_part() {
     });
 }
 
-/// The cost in minutes of an order and drone as docs/dispatch.md has it, from the records alone; nothing if the pair may not be.
+/// The cost of a pair in minutes by the formula in docs/dispatch.md, from the records alone. `None` if the pair is not allowed.
 fn documented_cost(case: &Case, order: &Delivery, drone: &Drone, onward_km: f64) -> Option<f64> {
     let (rules, zones) = (pooling(), zones());
     let km_per_min = 2.0 * drone.kind.cruise_scale();
@@ -452,7 +452,7 @@ fn try_all(costs: &[(f64, Vec<Option<f64>>)], from: usize, used: u32) -> f64 {
 }
 
 proptest! {
-    /// The plan costs what the best of all ways costs, by the documented formula and by trying every way.
+    /// The plan costs as little as the best matching found by brute force with the documented formula.
     #[test]
     fn it_is_the_best_of_all(
         fleet in prop::collection::vec(drone_spec(), 0..5),
@@ -466,7 +466,7 @@ proptest! {
             others.map(|(_, other)| at.km_to(plane.point(to(other)))).fold(f64::INFINITY, f64::min)
         };
         let settings = settings(&pooling());
-        // The flight to an origin from elsewhere is as long as the fastest drone takes that is there for orders.
+        // The flight to an origin from elsewhere is timed at the speed of the fastest drone that can get orders.
         let there = |drone: &&Drone| drone.status != domain::drone::DroneStatus::Idle || drone.battery > 30.0;
         let fastest = case.fleet.iter().filter(there).map(|drone| 2.0 * drone.kind.cruise_scale()).fold(f64::MIN_POSITIVE, f64::max);
         let costs: Vec<(f64, Vec<Option<f64>>)> = case.orders.iter().enumerate().map(|(index, order)| {
@@ -496,7 +496,7 @@ proptest! {
         prop_assert!(is_backlog || (total - best).abs() < 0.02 * f64::from(u32::try_from(costs.len()).unwrap()) + 1e-9, "{total} is not {best}");
     }
 
-    /// Each pair costs what the documented formula says, and may be if that allows it.
+    /// Each pair costs what the documented formula says, and is allowed exactly if the formula allows it.
     #[test]
     fn pairs_cost_what_is_documented(
         fleet in prop::collection::vec(drone_spec(), 1..5),
@@ -513,7 +513,7 @@ proptest! {
                 let cost = charge.map(|charge| charge.extra_min + drone.minutes_to(order.origin));
                 let documented = documented_cost(&case, waiting.record, ahead.record, 0.0);
                 prop_assert_eq!(cost.is_some(), documented.is_some());
-                // The map is flat, the formula is not.
+                // The policy uses a flat map, while the formula uses distances on the globe.
                 let off = cost.zip(documented).map_or(0.0, |(cost, documented)| (cost - documented).abs());
                 prop_assert!(off < 0.02, "{cost:?} is not {documented:?}");
             }
@@ -542,7 +542,7 @@ proptest! {
                 prop_assert!(free_in_sec > 0.0 && by_id[pair.drone_id.as_str()].status != domain::drone::DroneStatus::Idle);
                 prop_assert!(used.insert(pair.drone_id) && used.insert(pair.delivery_id));
             }
-            // Nobody who is fit stands by while an order gets nobody.
+            // No fit drone stays idle while an order is unserved.
             for order in &plan.unserved {
                 for drone in case.fleet.iter().filter(|drone| !used.contains(&drone.id)) {
                     prop_assert!(fitness(drone, order, 0.0, snapshot.zones, &rules).is_err());

@@ -8,7 +8,8 @@ use domain::keys;
 
 use super::world::World;
 
-/// An order may be neither queued nor with exactly one drone for so many seconds: what a crash leaves half-done is repaired within.
+/// How long an order may be neither queued nor bound to exactly one drone, in seconds. Half-done work of a crash must be repaired within
+/// this time.
 const UNBOUND_MAX_SEC: f64 = 3.0;
 
 impl World {
@@ -51,7 +52,7 @@ impl World {
         self.check_bound();
     }
 
-    /// Every open order is either in the queue or bound to exactly one drone, but for an instant: none that nobody will ever wake.
+    /// Every open order is queued or bound to exactly one drone, except briefly. So no order is stranded.
     fn check_bound(&self) {
         let fleet = self.fleet();
         let is_bound = |record: &Delivery| {

@@ -1,4 +1,4 @@
-//! An in-memory KV that can stop answering at any operation, and checks the house's rules at every write.
+//! An in-memory KV that can stop answering at any operation, and checks at every write that the transition is allowed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +19,7 @@ use super::clock::ManualClock;
 pub(crate) enum CrashMode {
     /// It is not carried out.
     Before,
-    /// It is carried out, and nobody learns of it.
+    /// It is carried out, but the caller gets no answer.
     After,
 }
 
@@ -85,7 +85,7 @@ impl MemoryKv {
             .collect()
     }
 
-    /// Writes so far to keys that begin so.
+    /// The number of writes so far to keys with this prefix.
     pub(crate) fn writes(&self, prefix: &str) -> usize {
         let inner = self.lock();
         let keys = inner.writes.iter().filter(|(key, _)| key.starts_with(prefix));

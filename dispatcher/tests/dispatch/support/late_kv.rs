@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 
 use super::kv::MemoryKv;
 
-/// A way to the KV on which one call is held up as long as one likes: its dispatcher is stopped there (SIGSTOP, a pause of the
-/// machine, a slow network) and later goes on as if nothing had happened.
+/// A KV client that holds up one call for as long as the test likes. This models a dispatcher that stalls (SIGSTOP, a paused machine, a
+/// slow network) and later continues unaware.
 pub(crate) struct LateKv {
     kv: Arc<MemoryKv>,
     calls_left: AtomicUsize,

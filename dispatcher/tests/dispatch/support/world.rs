@@ -56,7 +56,7 @@ pub(crate) struct World {
     outbox: mpsc::Sender<DeliveryStatusChanged>,
     pub(crate) engine: Engine,
     orders: u32,
-    /// Open orders that nobody would ever wake as things are: since when.
+    /// Open orders that are neither queued nor bound to a drone, and since when.
     pub(super) unbound: RefCell<BTreeMap<String, f64>>,
 }
 
@@ -100,7 +100,7 @@ impl World {
         }
     }
 
-    /// Somebody draws these no-fly zones, as settings have them.
+    /// Sets these no-fly zones, given in the format of the setting.
     pub(crate) fn draw(&mut self, no_fly: &str) {
         let (zones, no_fly) = (self.zones.clone(), no_fly.parse().unwrap());
         self.zones = zones.with_no_fly(no_fly).unwrap();
@@ -112,7 +112,7 @@ impl World {
         self.engine_over(Arc::clone(&self.kv) as Arc<dyn Store>)
     }
 
-    /// Another dispatcher, which reaches the KV by a way of its own.
+    /// Another dispatcher, which reaches the KV through `store`.
     pub(crate) fn engine_over(&self, store: Arc<dyn Store>) -> Engine {
         engine(store, &self.clock, self.policy, &self.rules, &self.outbox)
     }
@@ -120,7 +120,7 @@ impl World {
     /// The dispatcher is killed and started again: it has forgotten everything.
     pub(crate) fn restart(&mut self) {
         self.engine = self.another_engine();
-        // It has not looked yet.
+        // The new dispatcher has not read anything yet, so the time limit starts again.
         self.unbound.borrow_mut().clear();
     }
 
@@ -180,7 +180,7 @@ impl World {
                     .ok()
                     .map(|drone| (key, drone))
             })
-            // One under another's key would be written to the wrong place.
+            // A record under another drone's key would be written to the wrong key.
             .filter(|(key, drone)| **key == keys::drone(&drone.id))
             .map(|(_, drone)| drone)
             .collect()
@@ -230,8 +230,8 @@ impl World {
         }
     }
 
-    /// One step: the fleet moves, then the dispatcher has a round. A KV that stopped answering is a dispatcher killed there:
-    /// both come back, the dispatcher with an empty head.
+    /// One step: the fleet moves, then the dispatcher runs a round. A KV that stops answering models a dispatcher killed at that point. The
+    /// KV then recovers, and the dispatcher restarts without any state.
     pub(crate) async fn step(&mut self) -> Step {
         self.simulate();
         let result = self.engine.round(Hints::default()).await;

@@ -14,8 +14,8 @@ const WALL: &str = "41.79,12.480 41.79,12.485 41.97,12.485 41.97,12.480";
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
-    /// In a fleet of more than 256 drones an order lists some. Where they are its nearest by the way, and no fewer than there are orders, the
-    /// plan costs no more than one over all of them: one of those is always left for it.
+    /// In a fleet of more than 256 drones, each order considers only some candidates. Suppose they are its nearest by route, and at least
+    /// as many as there are orders. Then one of them is always left for it, so the plan costs no more than a plan over all drones.
     #[test]
     fn who_is_behind_a_wall_is_no_nearest_drone(
         origins in prop::collection::vec((41.82..41.90_f64, prop_oneof![12.475..12.479_f64, 12.486..12.490_f64]), 1..24),
@@ -25,7 +25,7 @@ proptest! {
         let orders: Vec<_> = (0..).zip(origins).map(|(id, (lat, lon))| order(&format!("{id:03}"), Point::new(lat, lon), 1.0)).collect();
         // Light ones: every third of the usual fleet.
         let drones: Vec<_> = (0..).zip(fleet).map(|(third, (lat, lon))| drone(1 + 3 * third, Point::new(lat, lon), 100.0)).collect();
-        // Nobody is too far away: else they are passed over anyhow.
+        // Lift the limits on distance, because drones beyond them would be skipped anyway.
         let rules = Rules {
             max_pickup_km: 100.0,
             energy: EnergyModel { battery_per_km: 0.5, ..pooling().energy },

@@ -22,7 +22,7 @@ fn a_drone_that_is_free_nearer_by_gets_the_order() {
     let far = with(-1.0).swapping();
     assert_eq!(far.taken_back(), [pair("a", "drone-1")]);
     assert_eq!(far.pairs(), [pair("a", "drone-4")]);
-    // For less than half a minute nobody turns round.
+    // A gain of less than half a minute causes no swap.
     let (near, nearer) = (with(-4.9).swapping(), with(-4.7).swapping());
     assert_eq!((near.taken_back(), near.pairs()), (vec![], vec![]));
     assert_eq!(nearer.taken_back(), [pair("a", "drone-1")]);
@@ -132,13 +132,13 @@ fn an_order_under_way_is_not_left_waiting_for_a_drone_that_may_be_free_sooner() 
         (case.taken_back(), case.pairs(), case.promises()),
         (vec![], vec![], vec![])
     );
-    // With something better to do for its drone it is.
+    // The order is taken back once its drone has a better one to fly.
     case.orders = vec![order("b", north(9.0), 1.0)];
     assert_eq!(case.taken_back(), [pair("a", "drone-1")]);
     assert_eq!(case.pairs(), [pair("b", "drone-1")]);
 }
 
-/// What the plan says is done.
+/// Applies a plan to the case.
 fn carry_out(case: &mut Case, taken_back: &[(String, String)], pairs: &[(String, String)]) {
     for (id, drone_id) in taken_back {
         let place = case.flown.iter().position(|order| order.id == *id).unwrap();
@@ -178,7 +178,7 @@ fn fly(case: &mut Case, minutes: f64) -> bool {
     true
 }
 
-/// Orders that wait, orders under way, and drones for them and beside: places and weights.
+/// Builds a case from places and weights: waiting orders, orders under way, their drones, and spare drones.
 fn made(fleet: &[(Point, f64)], orders: &[(Point, Point, f64)], under_way: usize) -> Case {
     let drones = (1..)
         .zip(fleet)
@@ -198,7 +198,7 @@ fn made(fleet: &[(Point, f64)], orders: &[(Point, Point, f64)], under_way: usize
 }
 
 proptest! {
-    /// Nobody turns round twice: as long as nothing happens but that drones fly on, what was planned stays the plan.
+    /// Swaps do not oscillate: as long as drones only fly on, the plan stays the same.
     #[test]
     fn without_news_nothing_is_swapped(
         fleet in prop::collection::vec((place(), 40.0..100.0_f64), 1..9),
@@ -207,7 +207,7 @@ proptest! {
         minutes in 0.02..1.0_f64,
     ) {
         let mut case = made(&fleet, &orders, under_way);
-        // All have waited for long enough: a drone that comes within MAX_PICKUP_KM of an order would be news.
+        // All orders are past the pick-up grace. Otherwise a drone that comes within MAX_PICKUP_KM of one would change the plan.
         case.now = case.rules().pickup_grace_sec;
         let (taken_back, pairs) = (case.taken_back(), case.pairs());
         carry_out(&mut case, &taken_back, &pairs);
@@ -215,7 +215,7 @@ proptest! {
             if !fly(&mut case, minutes) {
                 break;
             }
-            // Those farther than allowed may come after a while: that is news.
+            // A drone that was too far away may become allowed later, which rightly changes the plan.
             let waiting: HashSet<String> = case.orders.iter().map(|order| order.id.clone()).collect();
             let now = case.pairs();
             if now.iter().any(|(id, _)| waiting.contains(id)) {
@@ -225,7 +225,7 @@ proptest! {
         }
     }
 
-    /// What is taken back is provided for, or its drone is; and what is given can be taken.
+    /// After each take-back, the order or its drone gets a new partner. Every assignment is possible.
     #[test]
     fn plans_with_swaps_are_valid(
         fleet in prop::collection::vec((place(), 20.0..100.0_f64), 1..12),
