@@ -219,7 +219,7 @@ impl Kv {
         Ok(())
     }
 
-    /// Deletes `key` if it still has this version. Returns whether the key is gone.
+    /// Deletes `key` if it still has this version. Returns whether it was deleted; `false` for another version or an absent key.
     ///
     /// # Errors
     /// See [`KvError`].

@@ -109,12 +109,14 @@ impl LockGuard {
     /// Extends the lock to `ttl` from now. Returns whether it was still held; if not, somebody else or nobody holds it.
     ///
     /// # Errors
-    /// See [`KvError`]. The lock then lasts at least until its previous end.
+    /// See [`KvError`]. The lock then lasts at least until its previous end or its new one, whichever is earlier.
     pub async fn renew(&mut self, ttl: Duration) -> Result<bool, KvError> {
         let ttl_sec = checked_ttl_sec(ttl)?;
         let (name, token) = (encode_key(&self.name), encode_key(&self.token));
         let asked = Instant::now();
         let path = format!("/lock/renew/{name}?token={token}&ttl_sec={ttl_sec}");
+        // A shorter time may take effect although no answer arrives.
+        self.expires = self.expires.min(asked + ttl);
         let answer: LockAnswer = self.kv.write(Method::POST, &path, NONE).await?;
         if answer.ok {
             self.expires = asked + ttl;
@@ -126,7 +128,7 @@ impl LockGuard {
         Ok(answer.ok)
     }
 
-    /// Releases the lock. Returns whether it was still held.
+    /// Releases the lock. Returns `false` if it is known to have been lost; `true` does not prove that it had not expired.
     ///
     /// # Errors
     /// See [`KvError`]. The lock then expires by itself.

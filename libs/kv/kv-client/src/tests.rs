@@ -239,6 +239,18 @@ async fn ranges_cut_the_keys_into_parts_and_are_read_with_little_of_the_next() {
 }
 
 #[tokio::test]
+async fn a_renewal_without_an_answer_counts_with_the_earlier_end() {
+    let fake = FakeKv::start().await;
+    let (long, short) = (Duration::from_secs(60), Duration::from_secs(5));
+    let mut guard = fake.client().lock("l", "me", long).await.unwrap().guard().unwrap();
+    fake.outage(Some(Fault::UnknownDone));
+    for ttl in [short, long] {
+        guard.renew(ttl).await.unwrap_err();
+        assert!(guard.remaining() <= short, "{:?} after {ttl:?}", guard.remaining());
+    }
+}
+
+#[tokio::test]
 async fn a_lock_is_exclusive_until_released_dropped_or_over() {
     let fake = FakeKv::start().await;
     let kv = fake.client();
