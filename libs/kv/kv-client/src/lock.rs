@@ -128,7 +128,7 @@ impl LockGuard {
         Ok(answer.ok)
     }
 
-    /// Releases the lock. Returns `false` if it is known to have been lost; `true` does not prove that it had not expired.
+    /// Releases the lock. Returns `false` if somebody else holds it, or a renewal was refused. An expired, free lock gives `true`.
     ///
     /// # Errors
     /// See [`KvError`]. The lock then expires by itself.
