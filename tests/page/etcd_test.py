@@ -35,7 +35,7 @@ def main() -> int:
         page = stack.enter_context(sync_playwright()).chromium.launch(executable_path=chromium(), args=CHROMIUM_ARGUMENTS).new_page()
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.goto(f"{lb}/dashboard#cluster")
-        environment = os.environ | {"ETCDCTL_ENDPOINTS": address, "KVFRONT_PORT": re.search(r":(\d+)/kv/", LOG.read_text())[1]}
+        environment = os.environ | {"ETCDCTL_ENDPOINTS": address, "KVFRONT_PORT": re.search(r"(?m)^  KV .*?:(\d+)/kv/", LOG.read_text())[1]}
 
         def shell(script: str) -> str:
             return subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=60, check=False).stdout
