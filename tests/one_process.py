@@ -85,6 +85,11 @@ def find_lb(system: "subprocess.Popen[bytes]", log: pathlib.Path, path: str) -> 
     raise SystemExit(f"no {path} within {START_SEC} s: {problem}\n{log.read_text()[-2000:]}")
 
 
+def find_kv_port(log: pathlib.Path) -> str:
+    """kvfront's port, from the system's list of addresses. Warnings in the same log name the nodes' ports."""
+    return re.search(r"(?m)^  KV +http://127\.0\.0\.1:(\d+)/kv/", log.read_text())[1]
+
+
 @contextlib.contextmanager
 def running_system(checks: Checks, log: pathlib.Path, path: str, orders: str, settings: "dict[str, str]") -> Iterator[str]:
     """The whole system in one process; yields lb's address once it serves `path`, and stops it as Ctrl-C does."""

@@ -11,7 +11,7 @@ import sys
 import tempfile
 
 from checks import CHROMIUM_ARGUMENTS, LOGS, ROOT, Checks, chromium, running_system, text_of, wait_for
-from one_process import PROGRAM, reserve_port
+from one_process import PROGRAM, find_kv_port, reserve_port
 from playwright.sync_api import sync_playwright
 
 PATIENCE_SEC = 30
@@ -35,7 +35,7 @@ def main() -> int:
         page = stack.enter_context(sync_playwright()).chromium.launch(executable_path=chromium(), args=CHROMIUM_ARGUMENTS).new_page()
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.goto(f"{lb}/dashboard#cluster")
-        environment = os.environ | {"ETCDCTL_ENDPOINTS": address, "KVFRONT_PORT": re.search(r"(?m)^  KV .*?:(\d+)/kv/", LOG.read_text())[1]}
+        environment = os.environ | {"ETCDCTL_ENDPOINTS": address, "KVFRONT_PORT": find_kv_port(LOG)}
 
         def shell(script: str) -> str:
             return subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=60, check=False).stdout

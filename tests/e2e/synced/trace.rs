@@ -158,7 +158,7 @@ fn data(arguments: &str) -> Vec<u8> {
     arguments.get(first + 1..last).map(decoded).unwrap_or_default()
 }
 
-/// Replaces every `\xHH` by its byte. Traces have hundreds of megabytes, and only patterns are fast without optimisation.
+/// Replaces every `\xHH` by its byte. It uses slice patterns, because searching in text is slow without optimisation.
 fn decoded(text: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len() / 4);
     let mut rest = text.as_bytes();
