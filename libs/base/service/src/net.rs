@@ -3,7 +3,11 @@
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
+
+/// Connections that may wait to be accepted. With the usual 128, the kernel drops a burst's further connections, and their
+/// clients wait for seconds. The kernel lowers the number to its own limit (`net.core.somaxconn`).
+const BACKLOG: u32 = 4_096;
 
 /// A listener could not be opened. Its text names the port, the service it is for, and what helps.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +41,7 @@ pub enum BindError {
 /// # Errors
 /// [`BindError`], which names port, service and remedy.
 pub async fn bind(service: &str, addr: SocketAddr, remedy: &str) -> Result<TcpListener, BindError> {
-    TcpListener::bind(addr).await.map_err(|source| {
+    listen(addr).map_err(|source| {
         let (service, remedy) = (service.to_owned(), remedy.to_owned());
         match source.kind() {
             ErrorKind::AddrInUse => BindError::Taken { service, addr, remedy },
@@ -49,6 +53,17 @@ pub async fn bind(service: &str, addr: SocketAddr, remedy: &str) -> Result<TcpLi
             },
         }
     })
+}
+
+fn listen(addr: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = match addr {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    // A restarted server gets its port while old connections linger. On Windows the option would share a port that is in use.
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind(addr)?;
+    socket.listen(BACKLOG)
 }
 
 /// The URL at which this machine reaches a server that listens on `addr`.
@@ -75,6 +90,19 @@ pub fn client_network(client: IpAddr) -> IpAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_burst_of_connections_waits_in_the_backlog() {
+        let limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
+        let burst = limit.trim().parse::<usize>().unwrap().min(400);
+        let listener = bind("lb", "127.0.0.1:0".parse().unwrap(), "").await.unwrap();
+        for number in 0..burst {
+            let connecting = tokio::net::TcpStream::connect(listener.local_addr().unwrap());
+            let connected = tokio::time::timeout(std::time::Duration::from_secs(30), connecting).await;
+            assert!(matches!(connected, Ok(Ok(_))), "connection {number}: {connected:?}");
+        }
+    }
 
     #[tokio::test]
     async fn a_taken_port_names_port_service_and_remedy() {
