@@ -4,6 +4,7 @@
 //! [`Guard`] finds the principal of a request and compares the two; the crate `access` implements it. An open installation has no guard:
 //! everybody is tenant `default` and may do everything.
 
+mod closed;
 mod principal;
 mod roles;
 mod settings;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::response::Response;
 
+pub use closed::{closed_marker_in, keep_closed};
 pub use principal::{Identity, Principal};
 pub use roles::{Right, Role};
 pub use settings::{ClientArgs, SecretArgs, SecurityArgs, TlsArgs};

@@ -54,6 +54,12 @@ impl Principal {
         self.roles.iter().any(|role| role.grants(right))
     }
 
+    /// Whether it has the role `customer` and no role of the staff.
+    #[must_use]
+    pub fn is_customer(&self) -> bool {
+        self.roles.contains(&Role::Customer) && !self.may(Right::View)
+    }
+
     /// Whether it is the drone with this id.
     #[must_use]
     pub fn is_drone(&self, id: &str) -> bool {
