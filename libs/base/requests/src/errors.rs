@@ -68,6 +68,11 @@ pub fn describe(error: &ApiError) -> (StatusCode, Value) {
     } else {
         json!({ "field": field, "issue": if issue.is_null() { json!(error.detail) } else { issue } })
     };
-    let answer = json!({ "error": kind, "message": error.detail, "detail": error.detail, "details": details });
+    let mut answer = json!({ "error": kind, "message": error.detail, "detail": error.detail, "details": details });
+    for name in ["outcome", "warnings"] {
+        if let Some(value) = body.get_mut(name) {
+            answer[name] = value.take();
+        }
+    }
     (status, answer)
 }

@@ -4,32 +4,55 @@
 //! For `#[serde(deserialize_with = …)]`.
 
 use std::fmt;
-use std::marker::PhantomData;
 
-use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 /// A value that deserializes only from a JSON object.
 struct Object<T>(T);
 
-struct ObjectVisitor<T>(PhantomData<T>);
+impl<'a, T: Deserialize<'a>> Deserialize<'a> for Object<T> {
+    fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
+        T::deserialize(MapsOnly(deserializer)).map(Object)
+    }
+}
 
-impl<'a, T: Deserialize<'a>> Visitor<'a> for ObjectVisitor<T> {
-    type Value = Object<T>;
+/// Wraps a deserializer or a visitor so that it takes nothing but a map.
+struct MapsOnly<X>(X);
+
+impl<'a, D: Deserializer<'a>> Deserializer<'a> for MapsOnly<D> {
+    type Error = D::Error;
+
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.0.deserialize_map(MapsOnly(visitor))
+    }
+
+    // The names are passed on, so that a warning about an unknown field can suggest one of them.
+    fn deserialize_struct<V: Visitor<'a>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        self.0.deserialize_struct(name, fields, MapsOnly(visitor))
+    }
+
+    serde::forward_to_deserialize_any! {
+        <W: Visitor<'a>>
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct newtype_struct seq
+        tuple tuple_struct map enum identifier ignored_any
+    }
+}
+
+impl<'a, V: Visitor<'a>> Visitor<'a> for MapsOnly<V> {
+    type Value = V::Value;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'a>>(self, map: A) -> Result<Object<T>, A::Error> {
-        T::deserialize(MapAccessDeserializer::new(map)).map(Object)
-    }
-}
-
-impl<'a, T: Deserialize<'a>> Deserialize<'a> for Object<T> {
-    fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(ObjectVisitor(PhantomData))
+    fn visit_map<A: MapAccess<'a>>(self, map: A) -> Result<V::Value, A::Error> {
+        self.0.visit_map(map)
     }
 }
 

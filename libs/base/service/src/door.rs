@@ -29,7 +29,7 @@ const HTTPS_PORT: u16 = 443;
 const PRIVATE_ENDS: [&[u8]; 4] = [b".local", b".internal", b".home.arpa", b".localdomain"];
 
 /// Additional answer headers that a page may read.
-const EXPOSED: &str = "Location, ETag, Retry-After, RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset";
+const EXPOSED: &str = "Location, ETag, Retry-After, RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset, X-Warning";
 /// Methods that a page may use.
 const METHODS: &str = "GET, HEAD, POST, PUT, DELETE";
 /// How long a browser may cache the permission, in seconds.

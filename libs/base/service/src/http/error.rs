@@ -101,7 +101,14 @@ impl ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        if self.status.is_server_error() {
+        // A 500 is a fault that somebody must fix. Other server errors come in floods during an outage, which is logged once.
+        if self.status == StatusCode::INTERNAL_SERVER_ERROR {
+            tracing::error!(
+                status = self.status.as_u16(),
+                detail = self.detail,
+                "answered with an error"
+            );
+        } else if self.status.is_server_error() {
             tracing::debug!(
                 status = self.status.as_u16(),
                 detail = self.detail,

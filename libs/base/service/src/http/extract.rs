@@ -13,10 +13,12 @@ use serde::de::DeserializeOwned;
 use text::TextError;
 
 use super::error::ApiError;
+use super::warnings::Warnings;
 
 /// A JSON object as the body, in any encoding that [`body_text`] reads. Malformed JSON gives 400, a wrong shape
 /// (including an array instead of an object) 422 with the path of the field, too many bytes 413, and a compressed body
-/// 415. The content type is ignored, because existing scripts do not always send one.
+/// 415. The content type is ignored, because existing scripts do not always send one. Unknown fields become
+/// [`Warnings`].
 #[derive(Debug, Clone, Copy)]
 pub struct Json<T>(pub T);
 
@@ -28,7 +30,7 @@ where
     type Rejection = ApiError;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
-        let packed = packed(request.headers());
+        let (packed, warnings) = (packed(request.headers()), Warnings::of(request.extensions()));
         let bytes = Bytes::from_request(request, state)
             .await
             .map_err(|rejection| match rejection.status() {
@@ -38,7 +40,7 @@ where
                 status => ApiError::new(status, rejection.body_text()),
             })?;
         // Compressed bodies are refused, because they could be far larger than the server's limits once unpacked.
-        parse_json(&body_text(packed, &bytes, 0)?).map(Json)
+        parse_json(&body_text(packed, &bytes, 0)?, &warnings).map(Json)
     }
 }
 
@@ -103,7 +105,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
-fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
+fn parse_json<T: DeserializeOwned>(bytes: &[u8], warnings: &Warnings) -> Result<T, ApiError> {
     if bytes.is_empty() {
         return Err(ApiError::malformed(
             "the request body is empty; a JSON object is expected",
@@ -116,10 +118,10 @@ fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
             Err(error) => not_json(bytes, &error),
         });
     }
-    if let Ok(value) = serde_json::from_slice(bytes) {
+    if let Ok(value) = warnings.parse("", bytes) {
         return Ok(value);
     }
-    // Parses again to find the path of the error. Tracking the path in every request would double the cost.
+    // Parses again to find the path of the error. Doing so in every request would double the cost.
     let mut reader = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
         let path = error.path().to_string();
@@ -142,7 +144,7 @@ pub fn not_json(body: &[u8], error: &serde_json::Error) -> ApiError {
     }
 }
 
-/// Query parameters. A wrong one gives a 422 that names it.
+/// Query parameters. A wrong one gives a 422 that names it. Unknown ones become [`Warnings`].
 #[derive(Debug, Clone, Copy)]
 pub struct Query<T>(pub T);
 
@@ -154,6 +156,9 @@ where
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
+        if parts.uri.query().is_some() {
+            Warnings::of(&parts.extensions).parameters_of::<T>();
+        }
         axum::extract::Query::from_request_parts(parts, state)
             .await
             .map(|axum::extract::Query(value)| Self(value))
@@ -218,7 +223,7 @@ mod tests {
         for body in [text.as_bytes(), marked.as_bytes(), &utf16, &utf16[2..]] {
             let plain = body_text(Packed::No, body, 0).unwrap();
             assert_eq!(*plain, *text.as_bytes());
-            parse_json::<Order>(&plain).unwrap();
+            parse_json::<Order>(&plain, &Warnings::default()).unwrap();
         }
     }
 
@@ -244,7 +249,7 @@ mod tests {
 
     #[test]
     fn refusals_have_the_right_status_and_name_the_field() {
-        let refuse = |text: &str| parse_json::<Order>(text.as_bytes()).unwrap_err();
+        let refuse = |text: &str| parse_json::<Order>(text.as_bytes(), &Warnings::default()).unwrap_err();
         assert_eq!(refuse("").status, 400);
         assert_eq!(refuse("{\"origin\":").status, 400);
         assert_eq!(refuse("{\"origin\":{\"lat\":NaN}}").status, 400);

@@ -13,6 +13,7 @@ mod short_cut;
 mod table;
 mod traced;
 mod upgrade;
+mod warnings;
 mod write_timeout;
 
 pub use crate::auth::Answer;
@@ -26,3 +27,4 @@ pub use short_cut::{ShortCut, ShortCuts};
 pub use table::Routes;
 pub use traced::Traced;
 pub use upgrade::{Socket, Upgrade};
+pub use warnings::{FixedBody, WARNING_HEADER, Warnings, nearest};

@@ -21,12 +21,13 @@ use super::measured::{RequestMetrics, Route, died, label_of};
 use super::short_cut::{ShortCut, ShortCuts};
 use super::table::{Rights, Routes};
 use super::traced::Traced;
+use super::warnings::Warnings;
 use crate::auth::{Guard, Principal, Right};
 use crate::metrics::{self, Metrics};
 use crate::tasks::Tasks;
 
 /// What every server has around its own routes: `/ready`, `/metrics`, the check of rights, JSON answers for unknown paths and methods,
-/// a body limit, request metrics, and answers for handlers that panic. `/health` is left to the service.
+/// a body limit, request metrics, [`Warnings`], and answers for handlers that panic. `/health` is left to the service.
 #[derive(Debug)]
 pub struct Server {
     tasks: Tasks,
@@ -109,7 +110,9 @@ struct Checks {
 }
 
 impl Checks {
-    async fn answer(self: Arc<Self>, request: Request, next: Next) -> Response {
+    async fn answer(self: Arc<Self>, mut request: Request, next: Next) -> Response {
+        let warnings = Warnings::begin(&mut request);
+        let request = warnings.watch_body(request);
         let method = label_of(request.method());
         let matched = request.extensions().get::<MatchedPath>().cloned();
         let route = Route::of(matched.as_ref());
@@ -123,7 +126,8 @@ impl Checks {
                 .protect(right, request, Box::new(|request| Box::pin(next.run(request))))
                 .await
         };
-        self.requests.measure(method, route, answering, answer).await
+        let response = self.requests.measure(method, route, answering, answer).await;
+        warnings.finish(response).await
     }
 }
 

@@ -19,6 +19,7 @@ use hyper::body::Incoming;
 use hyper_util::service::TowerToHyperService;
 
 use super::measured::{RequestMetrics, Route, label_of};
+use super::warnings::Warnings;
 use crate::auth::{Answer, Guard, Right};
 
 /// A short cut for requests with a method and a path.
@@ -146,8 +147,13 @@ impl hyper::service::Service<hyper::Request<Incoming>> for ShortCuts {
         };
         let (method, route) = (label_of(&short_cut.method), Route::Fixed(short_cut.route));
         let answering = requests.begin(method, &route, request.headers());
-        let answer = (short_cut.handler)(request.map(Body::new));
+        let mut request = request.map(Body::new);
+        let warnings = Warnings::begin(&mut request);
+        let answer = (short_cut.handler)(request);
         let requests = requests.clone();
-        Box::pin(async move { Ok(requests.measure(method, route, answering, answer).await) })
+        Box::pin(async move {
+            let response = requests.measure(method, route, answering, answer).await;
+            Ok(warnings.finish(response).await)
+        })
     }
 }

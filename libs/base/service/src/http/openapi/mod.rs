@@ -11,10 +11,13 @@ mod operation;
 #[cfg(feature = "testing")]
 pub mod testing;
 
+use axum::Extension;
 use axum::response::{IntoResponse, Response};
 use http::HeaderValue;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use serde_json::{Map, Value};
+
+use super::FixedBody;
 
 #[cfg(feature = "testing")]
 pub use self::{
@@ -29,7 +32,7 @@ pub fn answer(document: &'static str) -> Response {
         (CONTENT_TYPE, HeaderValue::from_static("application/json")),
         (CACHE_CONTROL, HeaderValue::from_static("no-cache")),
     ];
-    (headers, document).into_response()
+    (headers, Extension(FixedBody), document).into_response()
 }
 
 /// The fields of an object. Empty for any other value.

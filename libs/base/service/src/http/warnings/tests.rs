@@ -1,0 +1,147 @@
+use std::collections::BTreeMap;
+
+use axum::body::to_bytes;
+use axum::response::IntoResponse;
+use http::StatusCode;
+use hyper::service::Service;
+use hyper_util::service::TowerToHyperService;
+use serde_json::json;
+use serde_json::value::RawValue;
+
+use super::*;
+use crate::auth::Right;
+use crate::http::{Json, Query, Routes, Server};
+use crate::metrics::Metrics;
+use crate::{Shutdown, Tasks};
+
+#[derive(Debug, Deserialize)]
+struct Stop {
+    #[serde(default, alias = "latitude")]
+    lat: f64,
+}
+
+#[derive(Debug, Deserialize)]
+struct Trip {
+    weight: u8,
+    #[serde(default)]
+    stops: Vec<Option<Stop>>,
+    #[serde(default)]
+    named: BTreeMap<String, Stop>,
+    #[serde(default)]
+    destinations: Vec<String>,
+    data: Option<Box<RawValue>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Page {
+    limit: Option<u8>,
+}
+
+async fn trip(warnings: Warnings, Query(page): Query<Page>, Json(trip): Json<Trip>) -> Result<Response, ApiError> {
+    warnings.reject_misspelt(&["destinations"])?;
+    let stops = trip.stops.iter().flatten().chain(trip.named.values());
+    let read = json!([
+        page.limit,
+        trip.weight,
+        stops.map(|stop| stop.lat).sum::<f64>(),
+        trip.destinations
+    ]);
+    let data = trip.data.as_deref().map_or("null", RawValue::get);
+    let body = format!(r#"{{"read":{read},"warnings":["own"],"data":{data}}}"#);
+    Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
+}
+
+/// The status, the warnings in headers, and the body.
+async fn post(target: &str, body: &str) -> (StatusCode, Vec<String>, String) {
+    let routes = Routes::new()
+        .post("/trip", Right::Public, trip)
+        .post("/list", Right::Public, async || Json([1]))
+        .post("/empty", Right::Public, async || Json(json!({})));
+    let router = Server::new(Tasks::new(Shutdown::new()), Metrics::new("test"), 1 << 20, None).router(routes);
+    let request = http::Request::post(target).body(Body::from(body.to_owned())).unwrap();
+    let (head, body) = TowerToHyperService::new(router)
+        .call(request)
+        .await
+        .unwrap()
+        .into_parts();
+    let headers = head.headers.get_all(WARNING_HEADER).iter();
+    let headers = headers.map(|value| value.to_str().unwrap().to_owned()).collect();
+    let body = to_bytes(body, usize::MAX).await.unwrap();
+    (head.status, headers, String::from_utf8(body.to_vec()).unwrap())
+}
+
+#[tokio::test]
+async fn a_correct_request_gets_no_warning() {
+    let body = r#"{"weight":1,"stops":[{"latitude":2}],"data":{"any":{"thing":1}}}"#;
+    let (status, headers, body) = post("/trip?limit=3", body).await;
+    assert_eq!((status, headers), (StatusCode::OK, vec![]));
+    assert!(
+        body.starts_with(r#"{"read":[3,1,2.0,[]],"warnings":["own"],"#),
+        "{body}"
+    );
+    assert_eq!(post("/empty?", "{}").await, (StatusCode::OK, vec![], "{}".to_owned()));
+}
+
+#[tokio::test]
+async fn unknown_names_are_reported_with_path_and_nearest_name() {
+    let body =
+        r#"{"weight":1,"stops":[null,{"lt":1,"lat":2}],"named":{"a":{"x":1}},"data":12345678901234567890123.10}"#;
+    let (status, headers, body) = post("/trip?limt=1&limt=2", body).await;
+    let expected = [
+        r#"unknown parameter "limt" is ignored; did you mean "limit"?"#,
+        r#"unknown field "stops[1].lt" is ignored; did you mean "lat"?"#,
+        r#"unknown field "named.a.x" is ignored; expected one of lat, latitude"#,
+    ];
+    assert_eq!((status, headers), (StatusCode::OK, expected.map(str::to_owned).into()));
+    let warnings = json!([&["own"][..], &expected].concat());
+    let whole = format!(r#"{{"read":[null,1,2.0,[]],"warnings":{warnings},"data":12345678901234567890123.10}}"#);
+    assert_eq!(body, whole);
+}
+
+#[tokio::test]
+async fn a_route_without_query_or_body_says_that_it_ignored_them() {
+    let (_, headers, body) = post("/list?force=1", r#"{"reason":"x"}"#).await;
+    let expected = [
+        "the request body is ignored; this route takes none",
+        r#"unknown parameter "force" is ignored"#,
+    ];
+    assert_eq!((headers, body.as_str()), (expected.map(str::to_owned).into(), "[1]"));
+    let (_, _, body) = post("/empty?force=1", "").await;
+    assert_eq!(body, json!({"warnings": [expected[1]]}).to_string());
+}
+
+#[tokio::test]
+async fn an_error_names_the_misspelt_field_that_caused_it() {
+    let (status, _, body) = post("/trip", r#"{"wieght":1}"#).await;
+    assert_eq!(status, StatusCode::UNPROCESSABLE_ENTITY);
+    assert!(body.contains("missing field") && body.contains("wieght"), "{body}");
+}
+
+#[tokio::test]
+async fn a_misspelt_limit_is_rejected_however_many_unknown_fields_precede_it() {
+    let (status, headers, body) = post("/trip", r#"{"weight":1,"destination":["a"]}"#).await;
+    assert_eq!((status, headers), (StatusCode::BAD_REQUEST, vec![]));
+    assert!(body.contains(r#"did you mean \"destinations\"?"#), "{body}");
+    let many: String = (0..2_000).map(|n| format!(r#""x{n}":0,"#)).collect();
+    let (status, ..) = post("/trip", &format!(r#"{{"weight":1,{many}"destination":["a"]}}"#)).await;
+    assert_eq!(status, StatusCode::BAD_REQUEST);
+}
+
+#[tokio::test]
+async fn an_extra_field_in_every_item_gets_one_warning() {
+    let body = json!({"weight": 1, "stops": vec![json!({"note": "x"}); 2_000]});
+    let (status, headers, _) = post("/trip", &body.to_string()).await;
+    assert_eq!((status, headers.len()), (StatusCode::OK, 1), "{headers:?}");
+}
+
+#[tokio::test]
+async fn headers_stay_short_and_printable() {
+    let name = "ü\\r\\n".repeat(500);
+    let many: String = (0..90).map(|n| format!(r#""{n}{name}":0,"#)).collect();
+    let (status, headers, body) = post("/trip", &format!(r#"{{{many}"weight":1}}"#)).await;
+    assert_eq!(status, StatusCode::OK);
+    assert!(headers.concat().len() < 2_100, "{headers:?}");
+    assert!(headers.last().unwrap().ends_with(" more warnings"));
+    let body: Value = serde_json::from_str(&body).unwrap();
+    assert_eq!(body["warnings"].as_array().unwrap().len(), 91);
+}

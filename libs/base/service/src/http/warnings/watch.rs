@@ -1,0 +1,289 @@
+//! A deserializer that notes the fields which a struct skips, together with the names that the struct knows.
+//!
+//! The crate `serde_ignored` finds such fields too, but not the known names. Fields behind `#[serde(flatten)]` and in
+//! untagged enums are not seen, because serde buffers them.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Write};
+
+use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+
+use super::UNKNOWN_MAX;
+use super::names::{Kind, Unknown};
+
+type Names = &'static [&'static str];
+
+/// The path of the value that is being read, and the unknown fields so far.
+#[derive(Debug, Default)]
+pub(super) struct Trail {
+    path: String,
+    pub(super) unknown: Vec<Unknown>,
+    /// Their paths without digits. An extra field in each of many items gets one warning.
+    seen: BTreeSet<String>,
+}
+
+impl Trail {
+    pub(super) fn below(path: &str) -> Self {
+        Self {
+            path: path.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Wraps a deserializer.
+    pub(super) fn watch<D>(&mut self, deserializer: D) -> Watch<'_, D> {
+        self.wrap(deserializer, Part::Other)
+    }
+
+    fn wrap<X>(&mut self, inner: X, part: Part) -> Watch<'_, X> {
+        Watch {
+            inner,
+            trail: self,
+            part,
+        }
+    }
+
+    fn note(&mut self, parent_len: usize, known: Names) {
+        let (parent, name) = self.path.split_at(parent_len);
+        let name = if parent.is_empty() {
+            name
+        } else {
+            name.strip_prefix('.').unwrap_or(name)
+        };
+        // A known field may be skipped on purpose.
+        if self.unknown.len() > UNKNOWN_MAX || known.contains(&name) {
+            return;
+        }
+        let place = parent.replace(|letter: char| letter.is_ascii_digit(), "");
+        if self.seen.insert(format!("{place}.{name}")) {
+            self.unknown.push(Unknown::new(Kind::Field, parent, name, known));
+        }
+    }
+}
+
+/// What a wrapped part of serde reads.
+#[derive(Debug, Clone, Copy)]
+enum Part {
+    /// The key of an entry. It is appended to the path.
+    Key,
+    /// A struct with these fields.
+    Struct(Names),
+    /// The value of a struct's field. The struct's path has `parent_len` bytes.
+    Field {
+        parent_len: usize,
+        known: Names,
+    },
+    Other,
+}
+
+/// Wraps a deserializer, a visitor or a seed.
+pub(super) struct Watch<'t, X> {
+    inner: X,
+    trail: &'t mut Trail,
+    part: Part,
+}
+
+macro_rules! forward_deserialize {
+    ($($method:ident($($name:ident: $kind:ty),*))*) => {$(
+        fn $method<V: Visitor<'de>>(self, $($name: $kind,)* visitor: V) -> Result<V::Value, D::Error> {
+            self.inner.$method($($name,)* self.trail.wrap(visitor, self.part))
+        }
+    )*};
+}
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watch<'_, D> {
+    type Error = D::Error;
+
+    forward_deserialize! {
+        deserialize_any() deserialize_bool() deserialize_char() deserialize_f32() deserialize_f64()
+        deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64() deserialize_i128()
+        deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64() deserialize_u128()
+        deserialize_str() deserialize_string() deserialize_bytes() deserialize_byte_buf() deserialize_identifier()
+        deserialize_option() deserialize_unit() deserialize_unit_struct(name: &'static str)
+        deserialize_newtype_struct(name: &'static str) deserialize_seq() deserialize_map()
+        deserialize_tuple(len: usize) deserialize_tuple_struct(name: &'static str, len: usize)
+        deserialize_enum(name: &'static str, variants: Names)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        let visitor = self.trail.wrap(visitor, Part::Struct(fields));
+        self.inner.deserialize_struct(name, fields, visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        if let Part::Field { parent_len, known } = self.part {
+            self.trail.note(parent_len, known);
+        }
+        self.inner.deserialize_ignored_any(visitor)
+    }
+}
+
+macro_rules! forward_visit {
+    ($($method:ident($($name:ident: $kind:ty)?))*) => {$(
+        fn $method<E: de::Error>(self, $($name: $kind)?) -> Result<V::Value, E> {
+            self.inner.$method($($name)?)
+        }
+    )*};
+}
+
+macro_rules! forward_text {
+    ($($method:ident($kind:ty))*) => {$(
+        fn $method<E: de::Error>(self, text: $kind) -> Result<V::Value, E> {
+            if matches!(self.part, Part::Key) {
+                self.trail.path.push_str(&text);
+            }
+            self.inner.$method(text)
+        }
+    )*};
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for Watch<'_, V> {
+    type Value = V::Value;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.expecting(formatter)
+    }
+
+    forward_visit! {
+        visit_none() visit_unit() visit_bool(value: bool) visit_f64(value: f64)
+        visit_i64(value: i64) visit_i128(value: i128) visit_u64(value: u64) visit_u128(value: u128)
+        visit_bytes(value: &[u8]) visit_borrowed_bytes(value: &'de [u8])
+    }
+
+    forward_text! { visit_str(&str) visit_borrowed_str(&'de str) visit_string(String) }
+
+    fn visit_some<D: Deserializer<'de>>(self, value: D) -> Result<V::Value, D::Error> {
+        self.inner.visit_some(self.trail.wrap(value, self.part))
+    }
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, value: D) -> Result<V::Value, D::Error> {
+        self.inner.visit_newtype_struct(self.trail.wrap(value, self.part))
+    }
+
+    fn visit_enum<A: de::EnumAccess<'de>>(self, variant: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_enum(variant)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_seq(Items {
+            inner,
+            path_len: self.trail.path.len(),
+            trail: self.trail,
+            next: 0,
+        })
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
+        let known = match self.part {
+            Part::Struct(fields) => fields,
+            _ => &[],
+        };
+        self.inner.visit_map(Entries {
+            inner,
+            path_len: self.trail.path.len(),
+            trail: self.trail,
+            known,
+        })
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watch<'_, S> {
+    type Value = S::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
+        self.inner.deserialize(self.trail.wrap(deserializer, self.part))
+    }
+}
+
+/// The items of an array whose path has `path_len` bytes.
+struct Items<'t, A> {
+    inner: A,
+    trail: &'t mut Trail,
+    path_len: usize,
+    next: usize,
+}
+
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Items<'_, A> {
+    type Error = A::Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        self.trail.path.truncate(self.path_len);
+        write!(self.trail.path, "[{}]", self.next).expect("writing to a String cannot fail");
+        self.next += 1;
+        self.inner.next_element_seed(self.trail.wrap(seed, Part::Other))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.inner.size_hint()
+    }
+}
+
+/// The entries of an object whose path has `path_len` bytes.
+struct Entries<'t, A> {
+    inner: A,
+    trail: &'t mut Trail,
+    path_len: usize,
+    known: Names,
+}
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
+    type Error = A::Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        self.trail.path.truncate(self.path_len);
+        if self.path_len > 0 {
+            self.trail.path.push('.');
+        }
+        self.inner.next_key_seed(self.trail.wrap(seed, Part::Key))
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
+        let part = Part::Field {
+            parent_len: self.path_len,
+            known: self.known,
+        };
+        self.inner.next_value_seed(self.trail.wrap(seed, part))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.inner.size_hint()
+    }
+}
+
+/// The names of the fields of `T`, if it is a plain struct.
+pub(super) fn field_names<T: DeserializeOwned>() -> Option<Names> {
+    let mut names = None;
+    // The probe always fails, once it has seen the names.
+    drop(T::deserialize(Probe(&mut names)));
+    names
+}
+
+struct Probe<'a>(&'a mut Option<Names>);
+
+impl<'de> Deserializer<'de> for Probe<'_> {
+    type Error = de::value::Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
+        Err(de::Error::custom(""))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, Self::Error> {
+        *self.0 = Some(fields);
+        self.deserialize_any(visitor)
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct newtype_struct seq
+        tuple tuple_struct map enum identifier ignored_any
+    }
+}
