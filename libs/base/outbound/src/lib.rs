@@ -5,12 +5,13 @@
 //! proxies in the environment are not used.
 //!
 //! - [`reach`]: which addresses may be reached, and the exceptions.
-//! - [`client`]: the client.
+//! - [`client`]: the client. `retry_after`: how long a response asks to wait.
 //! - [`signature`]: webhook signatures, with which receivers verify the sender.
 //! - [`tls`]: which servers are trusted.
 
 pub mod client;
 pub mod reach;
+mod retry_after;
 pub mod signature;
 pub mod tls;
 
