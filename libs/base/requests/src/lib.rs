@@ -3,7 +3,9 @@
 //! - [`Refusal`]: why a request is refused, and [`with_own_errors`]: the error response.
 //! - [`object`]: objects in requests. [`checks`]: single values.
 //! - [`stored`]: transactions, and JSON in columns.
+//! - [`chain`]: what led to a request, so that loops through our own services end.
 
+pub mod chain;
 pub mod checks;
 mod errors;
 pub mod object;
