@@ -1,25 +1,25 @@
 //! JSON with `${…}` in its texts.
 
-use std::cell::Cell;
+use std::collections::BTreeMap;
 
-use minijinja::value::ValueKind;
-use minijinja::{Expression, Value};
-use serde_json::Map;
+use crate::evaluate::Evaluator;
+use crate::json::NESTING_MAX;
+use crate::outcome::shorten;
+use crate::syntax::Node;
+use crate::{Evaluated, Json, NoExpression, NoValue, Path, Values};
 
-use crate::{NoExpression, Values, compile};
-
-/// Most bytes that one template inserts.
-const INSERTED_MAX: usize = 1024 * 1024;
+/// Most characters of a text that an error shows.
+const SHOWN_MAX: usize = 200;
 
 /// JSON in whose texts `${…}` stands for the value of an expression. A text that is one `${…}` becomes the value itself, so
 /// numbers stay numbers. Inside a longer text it becomes text.
 #[derive(Debug)]
-pub struct Template(Node);
+pub struct Template(Result<Part, NoExpression>);
 
 #[derive(Debug)]
-enum Node {
-    Fixed(serde_json::Value),
-    Value(Expression<'static, 'static>),
+enum Part {
+    Fixed(Json),
+    Value(Node),
     Text(Vec<Piece>),
     List(Vec<Self>),
     Object(Vec<(String, Self)>),
@@ -28,77 +28,119 @@ enum Node {
 #[derive(Debug)]
 enum Piece {
     Plain(String),
-    Value(Expression<'static, 'static>),
+    Value(Node),
 }
 
-/// Why a template could not be filled in.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct NoValue(pub(crate) String);
-
 impl Template {
-    /// Compiles a template that may use `names`. Other names are refused.
+    /// Compiles a new template that may use `names`. Other names are rejected.
+    ///
+    /// # Errors
+    /// [`NoExpression`], for the first invalid expression.
+    pub fn from_json(json: &Json, names: &[&str]) -> Result<Self, NoExpression> {
+        let template = Self(Ok(Part::new(json, 0)?));
+        let expressions = template.expressions();
+        expressions.iter().try_for_each(|node| node.check_names(names))?;
+        Ok(template)
+    }
+
+    /// Like [`from_json`](Self::from_json).
     ///
     /// # Errors
     /// [`NoExpression`], for the first invalid expression.
     pub fn new(json: &serde_json::Value, names: &[&str]) -> Result<Self, NoExpression> {
-        Node::new(json, names).map(Self)
+        Self::from_json(&json.into(), names)
     }
 
-    /// Fills in the values.
-    ///
-    /// # Errors
-    /// An expression cannot be evaluated, as with a division by zero, or the inserted values exceed 1 MiB.
-    pub fn fill(&self, values: &Values) -> Result<serde_json::Value, NoValue> {
-        self.0.fill(&values.0, &Cell::new(0))
+    /// Loads a template that was accepted earlier, perhaps under other limits. If it has a [`defect`](Self::defect), each
+    /// evaluation fails with that.
+    #[must_use]
+    pub fn stored(json: &Json) -> Self {
+        Self(Part::new(json, 0))
     }
 
-    /// Fills in the values of a text. `insert` says how each of them is written, for example percent-encoded.
-    ///
-    /// # Errors
-    /// As [`Self::fill`], or the template is not a string.
-    pub fn fill_text(&self, values: &Values, insert: impl Fn(&str) -> String) -> Result<String, NoValue> {
-        let inserted = Cell::new(0);
-        let written = |expression| Ok(insert(&as_text(evaluate_counted(expression, &values.0, &inserted)?)));
-        match &self.0 {
-            Node::Fixed(serde_json::Value::String(text)) => Ok(text.clone()),
-            Node::Value(expression) => written(expression),
-            Node::Text(pieces) => pieces
-                .iter()
-                .map(|piece| match piece {
-                    Piece::Plain(plain) => Ok(plain.clone()),
-                    Piece::Value(expression) => written(expression),
-                })
-                .collect(),
+    /// Why a stored template can never be filled in.
+    #[must_use]
+    pub fn defect(&self) -> Option<&NoExpression> {
+        self.0.as_ref().err()
+    }
+
+    /// The data that its expressions read, sorted and distinct.
+    #[must_use]
+    pub fn paths(&self) -> Vec<Path> {
+        Path::read_by(self.expressions())
+    }
+
+    /// Fills in the values. It fails if an expression does, if all together need too much time, or if the inserted values exceed
+    /// 1 MiB.
+    pub fn render(&self, values: &Values) -> Evaluated<Json> {
+        Evaluator::run(values, |evaluator| self.0.as_ref()?.render(evaluator, 0))
+    }
+
+    /// Fills in the values of a text. `insert` says how each of them is written, for example percent-encoded. It fails like
+    /// [`render`](Self::render), or if the template is not a string.
+    pub fn render_text(&self, values: &Values, insert: impl Fn(&str) -> String) -> Evaluated<String> {
+        Evaluator::run(values, |evaluator| match self.0.as_ref()? {
+            Part::Fixed(Json::String(text)) => Ok(text.clone()),
+            Part::Value(node) => Ok(insert(&as_text(evaluator.insertion(node, 0)?))),
+            Part::Text(pieces) => join(pieces, evaluator, &insert),
             _ => Err(NoValue("it is no text".to_owned())),
+        })
+    }
+
+    /// Like [`render`](Self::render), without the warnings and with rounded numbers.
+    ///
+    /// # Errors
+    /// It cannot be filled in.
+    pub fn fill(&self, values: &Values) -> Result<serde_json::Value, NoValue> {
+        self.render(values).result.map(|json| json.to_value())
+    }
+
+    /// Like [`render_text`](Self::render_text), without the warnings.
+    ///
+    /// # Errors
+    /// It cannot be filled in.
+    pub fn fill_text(&self, values: &Values, insert: impl Fn(&str) -> String) -> Result<String, NoValue> {
+        self.render_text(values, insert).result
+    }
+
+    fn expressions(&self) -> Vec<&Node> {
+        let mut nodes = Vec::new();
+        if let Ok(part) = &self.0 {
+            part.collect_expressions(&mut nodes);
         }
+        nodes
     }
 }
 
-impl Node {
-    fn new(json: &serde_json::Value, names: &[&str]) -> Result<Self, NoExpression> {
+impl Part {
+    /// Compiles a value that is inside `depth` arrays and objects.
+    fn new(json: &Json, depth: usize) -> Result<Self, NoExpression> {
         Ok(match json {
-            serde_json::Value::String(text) => Self::of_text(text, names)?,
-            serde_json::Value::Array(items) => {
-                let items = items.iter().map(|item| Self::new(item, names));
+            Json::String(text) => Self::of_text(text)?,
+            Json::Array(_) | Json::Object(_) if depth == NESTING_MAX => {
+                return Err(NoExpression(format!("it nests more than {NESTING_MAX} levels deep")));
+            }
+            Json::Array(items) => {
+                let items = items.iter().map(|item| Self::new(item, depth + 1));
                 Self::List(items.collect::<Result<_, _>>()?)
             }
-            serde_json::Value::Object(fields) => {
-                let field = |(name, value): (&String, _)| Ok((name.clone(), Self::new(value, names)?));
+            Json::Object(fields) => {
+                let field = |(name, value): (&String, _)| Ok((name.clone(), Self::new(value, depth + 1)?));
                 Self::Object(fields.iter().map(field).collect::<Result<_, _>>()?)
             }
             fixed => Self::Fixed(fixed.clone()),
         })
     }
 
-    fn of_text(text: &str, names: &[&str]) -> Result<Self, NoExpression> {
+    fn of_text(text: &str) -> Result<Self, NoExpression> {
+        let unclosed = || NoExpression(format!("{:?} has a ${{ without its }}", shorten(text, SHOWN_MAX)));
         let (mut pieces, mut rest) = (Vec::new(), text);
         while let Some((plain, begun)) = rest.split_once("${") {
-            let end = end_of(begun).ok_or_else(|| NoExpression(format!("{text:?} has a ${{ without its }}")))?;
+            let end = end_of(begun).ok_or_else(unclosed)?;
             if !plain.is_empty() {
                 pieces.push(Piece::Plain(plain.to_owned()));
             }
-            pieces.push(Piece::Value(compile(&begun[..end], names)?));
+            pieces.push(Piece::Value(Node::parse(&begun[..end])?));
             rest = &begun[end + 1..];
         }
         if !rest.is_empty() {
@@ -114,65 +156,55 @@ impl Node {
         })
     }
 
-    fn fill(&self, values: &Value, inserted: &Cell<usize>) -> Result<serde_json::Value, NoValue> {
-        let evaluate = |expression: &Expression<'_, '_>| evaluate_counted(expression, values, inserted);
+    fn collect_expressions<'a>(&'a self, nodes: &mut Vec<&'a Node>) {
+        match self {
+            Self::Fixed(_) => {}
+            Self::Value(node) => nodes.push(node),
+            Self::Text(pieces) => nodes.extend(pieces.iter().filter_map(|piece| match piece {
+                Piece::Plain(_) => None,
+                Piece::Value(node) => Some(node),
+            })),
+            Self::List(items) => items.iter().for_each(|item| item.collect_expressions(nodes)),
+            Self::Object(fields) => fields.iter().for_each(|(_, value)| value.collect_expressions(nodes)),
+        }
+    }
+
+    fn render(&self, evaluator: &mut Evaluator<'_>, depth: usize) -> Result<Json, NoValue> {
         Ok(match self {
             Self::Fixed(json) => json.clone(),
-            Self::Value(expression) => evaluate(expression)?,
-            Self::Text(pieces) => {
-                let piece = |piece: &Piece| match piece {
-                    Piece::Plain(plain) => Ok(plain.clone()),
-                    Piece::Value(expression) => evaluate(expression).map(as_text),
-                };
-                pieces.iter().map(piece).collect::<Result<String, _>>()?.into()
+            Self::Value(node) => evaluator.insertion(node, depth)?,
+            Self::Text(pieces) => join(pieces, evaluator, &str::to_owned)?.into(),
+            Self::List(items) => {
+                let items = items.iter().map(|item| item.render(evaluator, depth + 1));
+                Json::Array(items.collect::<Result<_, _>>()?)
             }
-            Self::List(items) => items
-                .iter()
-                .map(|item| item.fill(values, inserted))
-                .collect::<Result<_, _>>()?,
             Self::Object(fields) => {
-                let field = |(name, value): &(String, Self)| Ok((name.clone(), value.fill(values, inserted)?));
-                serde_json::Value::Object(fields.iter().map(field).collect::<Result<Map<_, _>, _>>()?)
+                let mut rendered = BTreeMap::new();
+                for (name, value) in fields {
+                    rendered.insert(name.clone(), value.render(evaluator, depth + 1)?);
+                }
+                Json::Object(rendered)
             }
         })
     }
 }
 
-/// Evaluates an expression, and adds its size to the bytes that were `inserted` so far.
-fn evaluate_counted(
-    expression: &Expression<'_, '_>,
-    values: &Value,
-    inserted: &Cell<usize>,
-) -> Result<serde_json::Value, NoValue> {
-    let value = evaluate(expression, values)?;
-    inserted.set(inserted.get() + length(&value));
-    if inserted.get() > INSERTED_MAX {
-        return Err(NoValue(format!("its values have more than {INSERTED_MAX} bytes")));
-    }
-    Ok(value)
-}
-
-/// The approximate size of a value as JSON, in bytes.
-fn length(value: &serde_json::Value) -> usize {
-    match value {
-        serde_json::Value::String(text) => text.len() + 2,
-        serde_json::Value::Array(items) => items.iter().map(|item| length(item) + 1).sum::<usize>() + 1,
-        serde_json::Value::Object(fields) => {
-            fields
-                .iter()
-                .map(|(name, value)| name.len() + length(value) + 4)
-                .sum::<usize>()
-                + 1
+fn join(pieces: &[Piece], evaluator: &mut Evaluator<'_>, insert: &dyn Fn(&str) -> String) -> Result<String, NoValue> {
+    let mut text = String::new();
+    for piece in pieces {
+        match piece {
+            Piece::Plain(plain) => text.push_str(plain),
+            Piece::Value(node) => text.push_str(&insert(&as_text(evaluator.insertion(node, 0)?))),
         }
-        _ => 4,
     }
+    Ok(text)
 }
 
 /// Formats a value for insertion into a string. Null becomes the empty string.
-fn as_text(value: serde_json::Value) -> String {
+fn as_text(value: Json) -> String {
     match value {
-        serde_json::Value::Null => String::new(),
-        serde_json::Value::String(text) => text,
+        Json::Null => String::new(),
+        Json::String(text) => text,
         value => value.to_string(),
     }
 }
@@ -194,15 +226,6 @@ fn end_of(begun: &str) -> Option<usize> {
         }
     }
     None
-}
-
-fn evaluate(expression: &Expression<'_, '_>, values: &Value) -> Result<serde_json::Value, NoValue> {
-    let fail = |error: &dyn std::fmt::Display| NoValue(error.to_string());
-    let value = expression.eval(values.clone()).map_err(|error| fail(&error))?;
-    if value.kind() == ValueKind::Undefined {
-        return Ok(serde_json::Value::Null);
-    }
-    serde_json::to_value(&value).map_err(|error| fail(&error))
 }
 
 #[cfg(test)]
