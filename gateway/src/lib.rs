@@ -41,6 +41,7 @@ mod quorum;
 mod retry;
 mod routes;
 mod run;
+mod sender;
 mod slashes;
 mod stats;
 mod status;

@@ -4,22 +4,38 @@
 //! rejects the whole body for that. Here such numbers become strings, so that validation can name the field:
 //! the answer is 422 instead of 400.
 
-use domain::order::NewOrder;
-use domain::priority::Priority;
-use serde_json::Value;
-use service::http::{ApiError, not_json};
+use std::borrow::Cow;
+use std::collections::HashMap;
 
-/// Reads and validates an order.
+use domain::order::{NewOrder, REFERENCE_MAX_BYTES};
+use domain::priority::Priority;
+use kv_api::RawValue;
+use serde_json::Value;
+use service::http::{ApiError, Warnings, not_json};
+
+/// Reads and validates an order, and warns of what it leaves out.
 ///
 /// # Errors
 /// 400 for what is no JSON, 422 naming the field for everything else.
-pub(crate) fn parse_order(body: &[u8]) -> Result<NewOrder, ApiError> {
+pub(crate) fn parse_order(body: &[u8], warnings: &Warnings) -> Result<NewOrder, ApiError> {
     if body.is_empty() {
         return Err(ApiError::malformed(
             "the request body is empty; a JSON object is expected",
         ));
     }
-    let value = read_json(body)?;
+    let (mut value, json) = read_json(body)?;
+    warnings.fields("", &value, &NewOrder::FIELDS);
+    for end in ["origin", "destination"] {
+        warnings.fields(end, &value[end], &["lat", "lon"]);
+    }
+    if value["reference"].is_number() {
+        value["reference"] = reference_as_sent(&json).into();
+    }
+    if let Some(got) = unusable_reference(&value) {
+        warnings.add(format!(
+            "reference is ignored: got {got}; expected a text or a number of at most {REFERENCE_MAX_BYTES} bytes"
+        ));
+    }
     NewOrder::parse(&value).map_err(|error| ApiError::invalid(error.to_string()).with("field", error.field))
 }
 
@@ -46,12 +62,31 @@ pub(crate) fn canonical(order: &NewOrder) -> String {
     format!("{a:?},{b:?},{c:?},{d:?},{weight:?},{priority}{deadline}")
 }
 
-fn read_json(body: &[u8]) -> Result<Value, ApiError> {
-    serde_json::from_slice(body).or_else(|error| {
-        quote_non_finite(body)
-            .and_then(|mended| serde_json::from_str(&mended).ok())
-            .ok_or_else(|| not_json(body, &error))
-    })
+/// The body, and the JSON text that it was read from.
+fn read_json(body: &[u8]) -> Result<(Value, Cow<'_, [u8]>), ApiError> {
+    match serde_json::from_slice(body) {
+        Ok(value) => Ok((value, body.into())),
+        Err(error) => quote_non_finite(body)
+            .and_then(|quoted| Some((serde_json::from_str(&quoted).ok()?, quoted.into_bytes().into())))
+            .ok_or_else(|| not_json(body, &error)),
+    }
+}
+
+/// The text of the field `reference`. A `Value` would round a long number, and write `1.10` as `1.1`.
+fn reference_as_sent(json: &[u8]) -> Option<&str> {
+    let fields: HashMap<Cow<'_, str>, &RawValue> = serde_json::from_slice(json).ok()?;
+    fields.get("reference").copied().map(RawValue::get)
+}
+
+/// What `reference` is, if it was given but cannot be kept.
+fn unusable_reference(body: &Value) -> Option<String> {
+    match body.get("reference")? {
+        Value::String(text) if text.len() > REFERENCE_MAX_BYTES => Some(format!("{} bytes", text.len())),
+        Value::Bool(flag) => Some(flag.to_string()),
+        Value::Array(_) => Some("a list".to_owned()),
+        Value::Object(_) => Some("an object".to_owned()),
+        _ => None,
+    }
 }
 
 /// Puts every number that is not finite (`NaN`, `-Infinity`, `1e999`) in quotes; `None` when there is none.
@@ -104,6 +139,10 @@ mod tests {
     use proptest::prelude::{any, proptest};
 
     use super::*;
+
+    fn parse_order(body: &[u8]) -> Result<NewOrder, ApiError> {
+        super::parse_order(body, &Warnings::default())
+    }
 
     fn refuse(weight: &str) -> ApiError {
         let point = r#"{"lat":41.9,"lon":12.5}"#;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect, Response};
@@ -11,10 +12,10 @@ use domain::delivery::Delivery;
 use futures_util::StreamExt;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderValue, StatusCode};
-use kv_api::RawValue;
+use serde::Serialize;
 use serde_json::{Value, json};
 use service::auth::{Principal, Right};
-use service::http::{ApiError, Json, Path, Query, Routes, body_text, detached, health, packed};
+use service::http::{ApiError, FixedBody, Json, Path, Query, Routes, Warnings, body_text, detached, health, packed};
 use tokio::time::timeout;
 
 use crate::app::App;
@@ -22,6 +23,7 @@ use crate::feed::EventsQuery;
 use crate::listing::ListQuery;
 use crate::order_body::parse_order;
 use crate::playback::PlaybackQuery;
+use crate::sender::Sender;
 use crate::submit::idempotency_key;
 use crate::{cancel, feed, openapi, page, submit, visibility};
 
@@ -70,19 +72,26 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
 async fn create_delivery(
     State(app): Shared,
     principal: Principal,
+    warnings: Warnings,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
     let checked = async {
         let key = idempotency_key(&headers)?;
         let body = read_body(body).await?;
+        let sender = Sender::new(principal, &headers, &warnings)?;
         let text = body_text(packed(&headers), &body, ORDER_MAX_BYTES)?;
-        Ok::<_, ApiError>((key, parse_order(&text)?))
+        Ok::<_, ApiError>((key, sender, parse_order(&text, &warnings)?))
     };
-    let (key, order) = checked.await.inspect_err(|_| {
+    let (key, sender, order) = checked.await.inspect_err(|_| {
         app.counters.refused.inc();
     })?;
-    let accepted = detached(async move { submit::submit(&app, &principal, &order, key).await }).await?;
+    let reference = order.reference.clone();
+    let accepted = detached(async move { submit::submit(&app, &sender, &order, key).await }).await?;
+    let kept = accepted.record.extra.get("reference").and_then(Value::as_str);
+    if reference.is_some() && reference.as_deref() != kept {
+        warnings.add("reference is ignored: the Idempotency-Key belongs to an earlier order with another reference");
+    }
     let status = if accepted.first {
         StatusCode::CREATED
     } else {
@@ -90,7 +99,7 @@ async fn create_delivery(
     };
     let location = HeaderValue::try_from(format!("/deliveries/{}", accepted.record.id))
         .map_err(|_| ApiError::internal(format!("the stored id {:?} is not one of ours", accepted.record.id)))?;
-    Ok((status, [(LOCATION, location)], Json(accepted.record)).into_response())
+    Ok((status, [(LOCATION, location)], record(accepted.record)).into_response())
 }
 
 async fn read_body(body: Body) -> Result<Vec<u8>, ApiError> {
@@ -132,12 +141,8 @@ async fn list_deliveries(
         .map(ready_json)
 }
 
-async fn get_delivery(
-    State(app): Shared,
-    principal: Principal,
-    Path(id): Path<String>,
-) -> Result<Json<Box<RawValue>>, ApiError> {
-    visibility::delivery(&app.listing, &principal, &id).await.map(Json)
+async fn get_delivery(State(app): Shared, principal: Principal, Path(id): Path<String>) -> Result<Response, ApiError> {
+    visibility::delivery(&app.listing, &principal, &id).await.map(record)
 }
 
 /// The parcel's way round the no-fly zones as they are now.
@@ -164,21 +169,21 @@ async fn cancel_delivery(
     visibility::check_cancellation(&app.listing, &principal, &id).await?;
     detached(async move { cancel::cancel(&app, &id).await })
         .await
-        .map(|record| Json(record).into_response())
+        .map(record)
 }
 
 async fn list_drones(State(app): Shared) -> Result<Response, ApiError> {
     app.listing.drones().await.map(|drones| ready_json(drones.body.clone()))
 }
 
-async fn get_drone(State(app): Shared, principal: Principal, Path(id): Path<String>) -> Result<Json<Value>, ApiError> {
-    visibility::drone(&app.listing, &principal, &id).await.map(Json)
+async fn get_drone(State(app): Shared, principal: Principal, Path(id): Path<String>) -> Result<Response, ApiError> {
+    visibility::drone(&app.listing, &principal, &id).await.map(record)
 }
 
 async fn zones(State(app): Shared) -> Result<Response, ApiError> {
     detached(async move { app.zones.load().await.map_err(|error| crate::error::api_error(&error)) })
         .await
-        .map(|zones| Json(&*zones).into_response())
+        .map(|zones| record(&*zones))
 }
 
 async fn show_stats(State(app): Shared) -> Result<Json<Value>, ApiError> {
@@ -207,6 +212,11 @@ async fn playback(State(app): Shared, Query(query): Query<PlaybackQuery>) -> Res
     let body = app.recording.read(query.at()?);
     body.map(ready_json)
         .map_err(|error| ApiError::internal(format!("the recording cannot be read: {error}")))
+}
+
+/// A response that is a stored record. Clients compare and copy these, so warnings go into the headers alone.
+fn record(record: impl Serialize) -> Response {
+    (Extension(FixedBody), Json(record)).into_response()
 }
 
 /// A response whose body is JSON text already.

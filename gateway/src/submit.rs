@@ -29,7 +29,7 @@ use domain::order::NewOrder;
 use futures_util::future::BoxFuture;
 use http::HeaderMap;
 use kv_client::{BatchOp, KvError, OpResult, Put, Swap, Version, Versioned, op};
-use service::auth::{DEFAULT_TENANT, Principal, TENANT_FIELD};
+use service::auth::{DEFAULT_TENANT, TENANT_FIELD};
 use service::http::ApiError;
 use uuid::Uuid;
 
@@ -39,6 +39,7 @@ use crate::hash::stable_hash;
 use crate::idempotency::{self, IdempotencyEntry};
 use crate::order_body::canonical;
 use crate::retry::{Budget, RetryError};
+use crate::sender::{CHAIN_FIELD, Sender};
 use crate::traces::on_behalf;
 
 /// The header that makes an order safe to send again.
@@ -116,7 +117,7 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Api
 /// longitude exchanged.
 pub(crate) async fn submit(
     app: &App,
-    sender: &Principal,
+    sender: &Sender,
     order: &NewOrder,
     key: Option<String>,
 ) -> Result<Accepted, ApiError> {
@@ -133,7 +134,7 @@ pub(crate) async fn submit(
 
 async fn submit_where_allowed(
     app: &App,
-    sender: &Principal,
+    sender: &Sender,
     order: &NewOrder,
     key: Option<String>,
 ) -> Result<Accepted, ApiError> {
@@ -144,7 +145,7 @@ async fn submit_where_allowed(
         Some(_) => Budget::patient(&is_alive),
         None => Budget::start(),
     };
-    if sender.tenant != DEFAULT_TENANT
+    if sender.principal.tenant != DEFAULT_TENANT
         && app.open_entries.may_exist(app.now())
         && let Some(old) = valid_entry(app, budget, key.as_deref()).await?
         && !old.is_secure
@@ -154,7 +155,7 @@ async fn submit_where_allowed(
         // The order was placed before `SECURE=1`, when there were no tenants. It must not be placed twice.
         return Ok(Accepted { record, first: false });
     }
-    let key = key.map(|key| idempotency::of_tenant(&sender.tenant, &key));
+    let key = key.map(|key| idempotency::of_tenant(&sender.principal.tenant, &key));
     let zones = app.zones.known();
     let is_allowed = order
         .check_exchanged(&zones.bounds)
@@ -178,12 +179,15 @@ async fn submit_where_allowed(
     }
 }
 
-fn new_record(app: &App, sender: &Principal, id: String, order: &NewOrder, at: f64) -> Delivery {
+fn new_record(app: &App, sender: &Sender, id: String, order: &NewOrder, at: f64) -> Delivery {
     let mut record = on_behalf(Delivery::new(id, order, &app.zones.known(), at));
-    if sender.tenant != DEFAULT_TENANT {
+    if sender.principal.tenant != DEFAULT_TENANT {
         record
             .extra
-            .insert(TENANT_FIELD.to_owned(), sender.tenant.as_str().into());
+            .insert(TENANT_FIELD.to_owned(), sender.principal.tenant.as_str().into());
+    }
+    if let Some(chain) = &sender.chain {
+        record.extra.insert(CHAIN_FIELD.to_owned(), chain.as_str().into());
     }
     record
 }
@@ -202,7 +206,7 @@ async fn valid_entry(app: &App, budget: Budget<'_>, key: Option<&str>) -> Result
 
 async fn submit_once(
     app: &App,
-    sender: &Principal,
+    sender: &Sender,
     budget: Budget<'_>,
     order: &NewOrder,
     key: String,
@@ -212,7 +216,7 @@ async fn submit_once(
         id,
         body_hash: stable_hash(canonical(order).as_bytes()),
         at: app.now(),
-        is_secure: !sender.is_open(),
+        is_secure: !sender.principal.is_open(),
     };
     let record_of = |entry: &IdempotencyEntry| new_record(app, sender, entry.id.clone(), order, entry.at);
     let record = record_of(&mine);

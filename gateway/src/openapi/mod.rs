@@ -46,7 +46,7 @@ mod tests {
             title: "DroneDispatch",
             version: env!("CARGO_PKG_VERSION"),
             summary: "Order a parcel's flight across Rome, and see it fly.",
-            description: "Bodies are JSON. Unknown fields are ignored, times are Unix seconds, `_sec` are seconds. \
+            description: "Bodies are JSON. Unknown fields are ignored and named in the header `X-Warning`, times are Unix seconds, `_sec` are seconds. \
                 An order that was answered with 201 is stored; with an `Idempotency-Key` it may be sent again safely. \
                 Through the load balancer, `/ready` and `/metrics` are its own.",
             tags: &[

@@ -44,6 +44,61 @@ async fn an_order_is_stored_announced_and_listed() {
     world.until("the index has it", async || world.index() == [id]).await;
 }
 
+/// Places `an_order` with further fields. Returns the record and the warnings.
+async fn order_with(world: &World, fields: &str, header: (&str, &str)) -> (Value, Vec<String>) {
+    let body = an_order().to_string().replacen('{', &format!("{{{fields}"), 1);
+    let request = world.client.post(world.url("/deliveries")).header(header.0, header.1);
+    let response = request.body(body).send().await.unwrap();
+    let warnings = response.headers().get_all("x-warning").iter();
+    let warnings = warnings.map(|text| text.to_str().unwrap().to_owned()).collect();
+    (response.json().await.unwrap(), warnings)
+}
+
+#[tokio::test]
+async fn what_an_order_does_not_keep_is_named() {
+    let world = World::start().await;
+    let long = format!(r#""reference":"{}","#, "x".repeat(1_025));
+    for (fields, warning) in [
+        (
+            r#""priorty":"high","#,
+            r#""priorty" is ignored; did you mean "priority"?"#,
+        ),
+        (r#""reference":{"id":1},"#, "reference is ignored: got an object"),
+        (&long, "reference is ignored: got 1025 bytes"),
+    ] {
+        let (record, warnings) = order_with(&world, fields, ("accept", "*/*")).await;
+        assert_eq!((&record["status"], record.get("reference")), (&json!("pending"), None));
+        assert!(warnings.len() == 1 && warnings[0].contains(warning), "{warnings:?}");
+    }
+    let key = ("idempotency-key", "k");
+    assert!(order_with(&world, r#""reference":1,"#, key).await.1.is_empty());
+    assert!(order_with(&world, r#""reference":"1","#, key).await.1.is_empty());
+    let (_, warnings) = order_with(&world, r#""reference":2,"#, key).await;
+    assert!(warnings[0].contains("earlier order"), "{warnings:?}");
+    let (_, list) = world.get("/deliveries?stauts=failed").await;
+    assert!(list["warnings"][0].as_str().unwrap().contains("\"status\""), "{list}");
+}
+
+#[tokio::test]
+async fn a_numeric_reference_is_kept_as_it_was_written() {
+    let world = World::start().await;
+    for number in ["1042", "12345678901234567890123", "1.10", "1e3"] {
+        let (record, warnings) = order_with(&world, &format!(r#""reference": {number} ,"#), ("accept", "*/*")).await;
+        assert_eq!((&record["reference"], warnings), (&json!(number), vec![]));
+    }
+}
+
+#[tokio::test]
+async fn an_order_keeps_the_chain_of_the_workflow_that_placed_it() {
+    let world = World::start().await;
+    let (record, _) = order_with(&world, "", ("dronedispatch-chain", "3.a-b")).await;
+    assert_eq!(record["chain"], "3.a-b");
+    let (record, _) = order_with(&world, r#""chain":"3.a-b","#, ("accept", "*/*")).await;
+    assert_eq!(record.get("chain"), None);
+    let (error, _) = order_with(&world, "", ("dronedispatch-chain", "a b")).await;
+    assert_eq!(error["field"], "dronedispatch-chain");
+}
+
 #[tokio::test]
 async fn orders_are_read_as_editors_and_programs_save_them() {
     use std::io::Write as _;

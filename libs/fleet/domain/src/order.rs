@@ -15,8 +15,8 @@ use crate::priority::Priority;
 /// Earliest and latest `deadline`, Unix seconds: a value outside this range is probably in another unit, such as milliseconds.
 pub const DEADLINE_RANGE_SEC: std::ops::RangeInclusive<f64> = 1e9..=1e11;
 
-/// Longest `reference`, bytes. A longer one, or one that is no text, is ignored like any field that is not known.
-pub const REFERENCE_MAX_BYTES: usize = 128;
+/// Longest `reference`, bytes. A longer one, or one that is neither a text nor a number, is left out.
+pub const REFERENCE_MAX_BYTES: usize = 1_024;
 
 /// Longest rendering, in characters, of an offending value in an error message.
 const SHOWN_VALUE_MAX: usize = 60;
@@ -97,6 +97,9 @@ const EXPECT_OUTSIDE: &str = "a place outside the no-fly zones";
 const EXPECT_DEADLINE: &str = "a time in Unix seconds, a number in [1e9, 1e11]";
 
 impl NewOrder {
+    /// The fields that [`parse`](Self::parse) reads.
+    pub const FIELDS: [&str; 6] = ["origin", "destination", "weight", "priority", "deadline", "reference"];
+
     /// Reads an order from the JSON body of a request. Fields it does not know are ignored.
     ///
     /// # Errors
@@ -224,9 +227,13 @@ impl NewOrder {
 }
 
 fn reference(body: &Value) -> Option<String> {
-    let reference = body.get("reference")?.as_str()?;
+    let reference = match body.get("reference")? {
+        Value::String(text) => text.clone(),
+        Value::Number(number) => number.to_string(),
+        _ => return None,
+    };
     let fits = !reference.is_empty() && reference.len() <= REFERENCE_MAX_BYTES;
-    fits.then(|| reference.to_owned())
+    fits.then_some(reference)
 }
 
 fn point(body: &Value, name: &str, [field, lat_field, lon_field]: [&'static str; 3]) -> Result<Point, OrderError> {
@@ -298,14 +305,16 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_is_kept_if_it_is_a_short_text() {
+    fn a_reference_is_kept_if_it_is_a_short_text_or_a_number() {
         let reference = |value: Value| {
             let mut order = body();
             order["reference"] = value;
             NewOrder::parse(&order).unwrap().reference
         };
         assert_eq!(reference(json!("A-1042")).as_deref(), Some("A-1042"));
-        for ignored in [json!(5), json!(null), json!(""), json!("x".repeat(129))] {
+        assert_eq!(reference(json!(1042)).as_deref(), Some("1042"));
+        assert_eq!(reference(json!("x".repeat(1_024))), Some("x".repeat(1_024)));
+        for ignored in [json!([5]), json!(null), json!(""), json!("x".repeat(1_025))] {
             assert_eq!(reference(ignored), None);
         }
     }
