@@ -127,7 +127,7 @@ async fn orders_flow_while_rabbitmq_is_away_and_after_it_is_back() {
     stream.send(Duration::from_secs(1), Duration::from_secs(3)).await;
     broker.stop();
     let before = stream.ids.len();
-    stream.send(Duration::from_secs(1), Duration::from_secs(15)).await;
+    stream.send(Duration::from_secs(1), Duration::from_secs(30)).await;
     // Orders are accepted, assigned and delivered without a broker.
     let first = stream.ids[before].clone();
     system.all_delivered(&[first], Duration::from_secs(90)).await;

@@ -26,18 +26,17 @@ const PAGE: usize = 50;
 const KEYS: usize = 500;
 /// Size of a value in bytes.
 const VALUE_BYTES: usize = 4_096;
-/// Time limit for any answer: an operation's deadline of 2 s with its margin of 1 s, and three times that for a busy machine.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(9);
+/// Time limit for any answer: an operation's deadline of 2 s with its margin of 1 s, and the same again for a busy machine.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(6);
 /// Time limit for an answer after the overload.
 const WELL_AGAIN_WITHIN: Duration = Duration::from_secs(1);
 /// Of this many calls, one may end with an unknown outcome. Its operation was started, and reached its deadline because the machine was
 /// busy. Refused calls never have an unknown outcome.
 const CALLS_PER_UNKNOWN: usize = 50;
-/// Most equal waves, one after the other, until the memory of kvfront stops growing.
-const WAVES_MAX: usize = 12;
-/// Growth in one wave that counts as none. A leak grows in every wave. Buffers grow only in waves that are busier than all before, so the
-/// memory at two fixed moments proves nothing.
-const GROWTH_IGNORED_KIB: u64 = 2 * 1_024;
+/// Equal waves over which the memory of kvfront is judged. One more comes first, in which its buffers and caches fill.
+const WAVES: usize = 8;
+/// Most growth per wave. Without a leak the memory moves by about 12 MiB from wave to wave, but has no trend.
+const TREND_MAX_KIB: i64 = 3 * 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_much_is_refused_at_once_and_leaves_nothing_behind() {
@@ -49,18 +48,36 @@ async fn too_much_is_refused_at_once_and_leaves_nothing_behind() {
     ];
     let kv = KvCluster::start_with(&settings).await;
     let mut held_kib = Vec::new();
-    while !matches!(held_kib[..], [.., before, after] if after <= before + GROWTH_IGNORED_KIB) {
-        assert!(
-            held_kib.len() < WAVES_MAX,
-            "kvfront grew in every wave, in KiB: {held_kib:?}"
-        );
+    for _ in 0..=WAVES {
         let wave = Wave::run(&kv).await;
         wave.check();
         wave.check_refused_early();
         is_well(&kv).await;
         held_kib.push(kv.front.memory_kib());
     }
-    report(&format!("kvfront held after each wave, in KiB: {held_kib:?}"));
+    let trend_kib = trend(&held_kib[1..]);
+    let found = format!("kvfront grew by {trend_kib} KiB a wave, and held after each: {held_kib:?}");
+    report(&found);
+    assert!(trend_kib <= TREND_MAX_KIB, "{found}");
+}
+
+/// The median of the slopes between all pairs of values (Theil and Sen). A single high or low value does not move it.
+fn trend(values: &[u64]) -> i64 {
+    let points = || (0_i64..).zip(values.iter().map(|value| value.cast_signed()));
+    let mut slopes: Vec<i64> = points()
+        .flat_map(|(x, y)| {
+            let later = points().filter(move |(later_x, _)| *later_x > x);
+            later.map(move |(later_x, later_y)| (later_y - y) / (later_x - x))
+        })
+        .collect();
+    slopes.sort_unstable();
+    slopes[slopes.len() / 2]
+}
+
+#[test]
+fn the_trend_tells_a_leak_from_noise() {
+    assert_eq!(trend(&[80, 80, 80, 99, 80, 80, 80, 130]), 0);
+    assert_eq!(trend(&[80, 90, 100, 60, 120, 130, 140, 80]), 10);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

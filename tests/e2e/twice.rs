@@ -1,7 +1,7 @@
 //! Every order is sent twice at the same time, while gateways die, a kvstore is restarted and lb is replaced. Each order must end up with
 //! exactly one document.
 //!
-//! `ORDERS` sets the number of orders (1,000 by default). `scripts/soak --orders 100000` runs the test with optimised programs.
+//! `ORDERS` sets the number of orders (5,000 by default). `scripts/soak --orders 100000` runs the test with optimised programs.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -15,11 +15,11 @@ use crate::process::Process;
 use crate::system::{Options, System, body, client, order, send, turn};
 
 /// Default number of orders.
-const ORDERS: u32 = 1_000;
+const ORDERS: u32 = 5_000;
 /// Number of concurrent senders. Each sends both copies of an order at the same time.
 const SENDERS: u32 = 16;
 /// How often a gateway is killed.
-const KILL_EVERY: Duration = Duration::from_secs(3);
+const KILL_EVERY: Duration = Duration::from_secs(5);
 /// Time limit for one order, whatever fails.
 const ORDER_WITHIN: Duration = Duration::from_secs(60);
 /// Pause of a client before it tries again.

@@ -201,12 +201,12 @@ async fn what_changed_while_no_gateway_was_there_is_found() {
 
 #[tokio::test]
 async fn whatever_happens_the_counts_are_those_of_the_list() {
-    for seed in 0..3 {
+    for seed in 0..8 {
         let mut dice = StdRng::seed_from_u64(seed);
         let mut world = World::with_delivered(1_500).await;
         let mut gateways = [Tally::default(), Tally::default(), Tally::default()];
         let mut now = 1_500;
-        for step in 0..40 {
+        for step in 0..60 {
             for _ in 0..dice.random_range(0..6) {
                 // Mostly new ones, some of any age, some from a clock that is ahead.
                 let second = match dice.random_range(0..10) {

@@ -11,7 +11,7 @@ use super::wire::{self, CallResult};
 use crate::system::turn;
 
 /// Number of keys that are deleted while a node is paused.
-const DELETED: usize = 2_500;
+const DELETED: usize = 10_000;
 /// One of this many further keys is not deleted.
 const KEPT_EVERY: usize = 100;
 /// Operations per batch.
@@ -85,7 +85,7 @@ async fn gets(http: &Client, front: &str, keys: &[String]) -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn thousands_of_deletes_and_a_node_that_slept_through_them() {
+async fn ten_thousand_deletes_and_a_node_that_slept_through_them() {
     let _turn = turn().await;
     let mut cluster = Cluster::start().await;
     // A scan over tombstones only has to read all of them before it can answer.

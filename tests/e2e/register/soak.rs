@@ -18,7 +18,7 @@ pub(crate) const SOAK_SEC: &str = "SOAK_SEC";
 /// Environment variable: the seed for the faults and the operations.
 const SOAK_SEED: &str = "SOAK_SEED";
 /// The default length in seconds, as in CI.
-const CI_SEC: u64 = 25;
+const CI_SEC: u64 = 60;
 /// The default seed.
 const CI_SEED: u64 = 1;
 /// Length of a fault, in milliseconds.
