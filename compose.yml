@@ -94,6 +94,19 @@ services:
     <<: *hardened
     image: rabbitmq:3-management
     hostname: rabbitmq # the broker's data belong to its host name
+    # A broker that is stopped while it creates its database never starts again. So a first start that has not opened its port is
+    # discarded; no client can have used it.
+    entrypoint:
+      - bash
+      - -ec
+      - |
+        data=/var/lib/rabbitmq/mnesia
+        if [ -e $$data/first-start ]; then rm -rf $$data/rabbit@*; fi
+        if ! compgen -G "$$data/rabbit@*" >/dev/null; then
+          mkdir -p $$data && touch $$data/first-start
+          { until (: </dev/tcp/127.0.0.1/5672) 2>/dev/null; do sleep 0.2; done; rm $$data/first-start; } &
+        fi
+        exec docker-entrypoint.sh rabbitmq-server
     # Its entrance gives the volume to the user `rabbitmq`, whatever image wrote it, and goes on as that user.
     cap_add: [CHOWN, DAC_OVERRIDE, SETGID, SETUID]
     tmpfs: [/tmp]
@@ -152,6 +165,11 @@ services:
       <<: [*common, *door, *traces]
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${KVFRONT_PORT:-9000}
       BACKENDS: ${KV_BACKENDS:-kvstore_a=http://kvstore_a:9000,kvstore_b=http://kvstore_b:9000,kvstore_c=http://kvstore_c:9000}
+      BACKENDS_USER: # these five are for etcd
+      BACKENDS_PASS:
+      BACKENDS_CA: # files in the container
+      BACKENDS_CERT:
+      BACKENDS_KEY:
       RF:
       READ_REPAIR:
       HINT_FLUSH_SEC:
