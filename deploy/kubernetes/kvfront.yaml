@@ -25,6 +25,8 @@ spec:
           envFrom: [{ configMapRef: { name: settings } }, { secretRef: { name: secrets } }]
           ports: [{ containerPort: 9000 }]
           readinessProbe: { httpGet: { path: /ready, port: 9000 }, periodSeconds: 2 }
+          # Clients get its address for some seconds after the pod is deleted.
+          lifecycle: { preStop: { exec: { command: [sleep, "10"] } } }
           resources: { requests: { cpu: 100m, memory: 64Mi }, limits: { memory: 512Mi } }
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
 ---

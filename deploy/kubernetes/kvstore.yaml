@@ -1,12 +1,14 @@
-# A node is ready only while it votes, so a rolling restart never takes two away. Their number is fixed by BACKENDS.
+# A node is ready only while it votes, so evictions never take two away. Their number is fixed by BACKENDS.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: kvstore }
 spec:
   replicas: 3
-  minReadySeconds: 40 # until DNS caches have its new address
   serviceName: kvstore
   podManagementPolicy: Parallel # one node alone is never admitted
+  # With Parallel, a rolling update stops kvstore-2 while kvstore-0 is down, and older releases ignore minReadySeconds.
+  # scripts/roll-kvstores applies a changed template.
+  updateStrategy: { type: OnDelete }
   selector: { matchLabels: { app: kvstore } }
   template:
     metadata: { labels: { app: kvstore } }

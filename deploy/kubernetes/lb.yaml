@@ -22,6 +22,8 @@ spec:
           envFrom: [{ configMapRef: { name: settings } }, { secretRef: { name: secrets } }]
           ports: [{ containerPort: 8080 }]
           readinessProbe: { httpGet: { path: /ready, port: 8080 }, periodSeconds: 2 }
+          # Clients get its address for some seconds after the pod is deleted.
+          lifecycle: { preStop: { exec: { command: [sleep, "10"] } } }
           resources: { requests: { cpu: 100m, memory: 64Mi }, limits: { memory: 512Mi } }
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
 ---
