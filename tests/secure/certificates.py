@@ -109,6 +109,8 @@ def check_entrance(checks, system):
         old = file.read_text()
         file.write_text(old[:200])
         checks.check("a bad file shows in /ready, and the old certificate stays", wait_for(error, RELOAD_SEC) and old in shown())
+        shutil.copytree(system.folder / "expired", system.folder / "public", dirs_exist_ok=True)
+        checks.check("so does an expired certificate", wait_for(lambda: "has expired" in (error() or ""), RELOAD_SEC) and old in shown())
         issue(system, "public", "DNS:fleet.example,IP:127.0.0.1")
         system.run("dronedispatch certs certs")
         begun = time.monotonic()

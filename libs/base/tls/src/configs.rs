@@ -12,6 +12,8 @@ use rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVeri
 
 use crate::INTERNAL_PROTOCOL;
 use crate::pem::{FileError, PemFile};
+use crate::reloading::Reloadable;
+use crate::validity::Validity;
 
 const HAS_VERSIONS: &str = "ring has cipher suites for TLS 1.2 and 1.3";
 
@@ -29,6 +31,7 @@ pub(crate) struct Member {
     pub(crate) public_client: Arc<ClientConfig>,
     /// A name in its own certificate.
     pub(crate) name: Option<String>,
+    validity: Validity,
 }
 
 impl Member {
@@ -48,6 +51,12 @@ impl Member {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
 
+        // Without revocation lists, because revoking a certificate is deliberate.
+        let peers = WebPkiClientVerifier::builder_with_provider(Arc::clone(&authority), provider()).build();
+        let peers = peers.map_err(|error| ca.error(error))?;
+        let validity = Validity::new(cert, &own.cert)
+            .verified_by(|own, intermediates, time| peers.verify_client_cert(own, intermediates, time).map(drop));
+
         let client = |roots| {
             let mut client = verifying(roots, ca, crl)?.with_client_cert_resolver(resolver());
             client.resumption = Resumption::disabled();
@@ -64,7 +73,14 @@ impl Member {
             internal_client: Arc::new(internal_client),
             public_client: Arc::new(client(Arc::new(with_authorities(browser_roots(), ca)?))?),
             name,
+            validity,
         })
+    }
+}
+
+impl Reloadable for Member {
+    fn validity(&self) -> Option<&Validity> {
+        Some(&self.validity)
     }
 }
 
@@ -73,6 +89,13 @@ impl Member {
 pub(crate) struct OpenServer {
     pub(crate) config: Arc<ServerConfig>,
     own: Arc<CertifiedKey>,
+    validity: Validity,
+}
+
+impl Reloadable for OpenServer {
+    fn validity(&self) -> Option<&Validity> {
+        Some(&self.validity)
+    }
 }
 
 impl OpenServer {
@@ -80,12 +103,19 @@ impl OpenServer {
         let own = certified_key(cert, key)?;
         let resolver = Arc::new(SingleCertAndKey::from(Arc::clone(&own)));
         let config = Arc::new(server_builder().with_no_client_auth().with_cert_resolver(resolver));
-        Ok(Self { config, own })
+        let validity = Validity::new(cert, &own.cert).for_server();
+        Ok(Self { config, own, validity })
     }
 
     pub(crate) fn is_valid_for(&self, name: &ServerName<'_>) -> bool {
         webpki::EndEntityCert::try_from(&self.own.cert[0])
             .is_ok_and(|own| own.verify_is_valid_for_subject_name(name).is_ok())
+    }
+}
+
+impl Reloadable for ClientConfig {
+    fn validity(&self) -> Option<&Validity> {
+        None
     }
 }
 

@@ -39,7 +39,7 @@ impl Entrance {
         Ok(Self { public, internal })
     }
 
-    /// The error that keeps the current files of the public certificate from being loaded, if any.
+    /// Why the current files of the public certificate are not in use, or that the one in use is outside its dates.
     #[must_use]
     pub fn error(&self) -> Option<FileError> {
         self.public.as_ref()?.error()

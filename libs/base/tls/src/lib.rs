@@ -4,6 +4,7 @@
 //! - [`Entrance`]: the public port, which serves HTTP and HTTPS.
 //! - [`Stream`]: a connection with or without TLS.
 //! - `pem`: the files. `reloading`: notices their changes. `configs`: what rustls needs of them.
+//!   `validity`: whether peers would accept a certificate.
 
 mod configs;
 mod entrance;
@@ -11,6 +12,7 @@ mod mutual;
 mod pem;
 mod reloading;
 mod stream;
+mod validity;
 
 use std::io;
 use std::time::Duration;

@@ -88,7 +88,7 @@ impl Tls {
         self.member.is_some() || self.client.is_some()
     }
 
-    /// The error that keeps the current certificate files from being loaded, if any.
+    /// Why the current certificate files are not in use, or that the certificate in use is outside its dates.
     #[must_use]
     pub fn error(&self) -> Option<FileError> {
         match &self.member {

@@ -1,0 +1,111 @@
+//! Whether peers would accept a program's own certificate. rustls presents whatever it is given.
+
+use std::time::Duration;
+
+use rustls::pki_types::{CertificateDer, UnixTime};
+use x509_cert::Certificate;
+use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
+use x509_cert::der::{DateTime, Decode as _};
+use x509_cert::ext::pkix::ExtendedKeyUsage;
+
+use crate::pem::{FileError, PemFile};
+
+/// What is known about a certificate and the intermediate ones that follow it.
+#[derive(Debug)]
+pub(crate) struct Validity {
+    file: PemFile,
+    chain: Vec<CertificateDer<'static>>,
+    /// Of the certificate, and of its issuer if the file has that. Peers may not need the rest of the chain.
+    periods: Vec<Period>,
+    /// Why peers would reject it at any time.
+    flaw: Option<FileError>,
+}
+
+#[derive(Debug)]
+struct Period {
+    subject: &'static str,
+    start: DateTime,
+    end: DateTime,
+}
+
+impl Period {
+    fn of(subject: &'static str, certificate: &Certificate) -> Self {
+        let validity = certificate.tbs_certificate.validity;
+        Self {
+            subject,
+            start: validity.not_before.to_date_time(),
+            end: validity.not_after.to_date_time(),
+        }
+    }
+}
+
+impl Validity {
+    /// `chain` is not empty. x509-cert is stricter than peers are, so a certificate that it cannot parse passes.
+    pub(crate) fn new(file: &PemFile, chain: &[CertificateDer<'static>]) -> Self {
+        let mut periods = Vec::new();
+        if let Ok(own) = Certificate::from_der(&chain[0]) {
+            let others = chain[1..].iter().filter_map(|other| Certificate::from_der(other).ok());
+            let issuers = others.filter(|other| other.tbs_certificate.subject == own.tbs_certificate.issuer);
+            let issuers = issuers.map(|issuer| Period::of("the certificate of its issuer", &issuer));
+            periods.push(Period::of("the certificate", &own));
+            periods.extend(issuers.max_by_key(|period| period.end));
+        }
+        Self {
+            file: file.clone(),
+            chain: chain.to_vec(),
+            periods,
+            flaw: None,
+        }
+    }
+
+    /// Requires that a server may present it.
+    pub(crate) fn for_server(mut self) -> Self {
+        let own = Certificate::from_der(&self.chain[0]).ok();
+        let usage = own.and_then(|own| own.tbs_certificate.get::<ExtendedKeyUsage>().ok()?);
+        if usage.is_some_and(|(_, usage)| !usage.0.contains(&ID_KP_SERVER_AUTH)) {
+            self.flaw = Some(self.file.error("the certificate's extended key usage excludes servers"));
+        }
+        self
+    }
+
+    /// Requires that `verify` accepts the certificate and its intermediate ones, at a time at which their dates allow it.
+    pub(crate) fn verified_by(
+        mut self,
+        verify: impl FnOnce(&CertificateDer<'_>, &[CertificateDer<'_>], UnixTime) -> Result<(), rustls::Error>,
+    ) -> Self {
+        let now = Duration::from_secs(UnixTime::now().as_secs());
+        let clamp =
+            |time: Duration, period: &Period| time.max(period.start.unix_duration()).min(period.end.unix_duration());
+        let time = UnixTime::since_unix_epoch(self.periods.iter().fold(now, clamp));
+        if let Err(error) = verify(&self.chain[0], &self.chain[1..], time) {
+            self.flaw = Some(
+                self.file
+                    .error(format!("peers that trust the same authority would reject it: {error}")),
+            );
+        }
+        self
+    }
+
+    /// Says so if it has expired or is not valid yet.
+    pub(crate) fn date_error(&self, now: UnixTime) -> Option<FileError> {
+        let now = Duration::from_secs(now.as_secs());
+        self.periods.iter().find_map(|Period { subject, start, end }| {
+            if now > end.unix_duration() {
+                Some(self.file.error(format!("{subject} has expired at {end}")))
+            } else {
+                (now < start.unix_duration()).then(|| self.file.error(format!("{subject} is not valid before {start}")))
+            }
+        })
+    }
+
+    /// Why it should not replace `current`.
+    pub(crate) fn objection(&self, current: &Self, now: UnixTime) -> Option<FileError> {
+        // With the same certificate, the change is one of authorities or revocations, which must not be held back.
+        if self.chain == current.chain || current.date_error(now).is_some() {
+            return None;
+        }
+        // A flaw that both have is deliberate, as with a client certificate from another authority than the server's.
+        let new_flaw = self.flaw.clone().filter(|_| current.flaw.is_none());
+        self.date_error(now).or(new_flaw)
+    }
+}
