@@ -49,6 +49,10 @@ pub(crate) enum Event {
     KeyCreated,
     KeyRotated,
     KeyRevoked,
+    /// The KV was exported, or a service's database was saved.
+    Backup,
+    /// A step of a restore.
+    Restore,
     /// Any other request of an operator or administrator that may change something.
     Change,
     Refused,
@@ -74,6 +78,23 @@ impl Call {
             path: head.uri.path().to_owned(),
             request_id,
             from,
+        }
+    }
+
+    /// Whether it reads the whole KV, which is audited although it changes nothing.
+    pub(crate) fn is_export(&self) -> bool {
+        self.path == "/export"
+    }
+
+    /// The event of a request whose handler has written no entry of its own.
+    pub(crate) fn event(&self) -> Event {
+        match self.path.strip_prefix("/kv/") {
+            Some("restore:unfinished" | "restore%3Aunfinished") => Event::Restore,
+            Some(_) => Event::Change,
+            None if self.path.contains("/backup/restore") => Event::Restore,
+            None if self.path.ends_with("/backup/snapshot") || self.path.ends_with("/backup/hold") => Event::Backup,
+            None if self.is_export() => Event::Backup,
+            None => Event::Change,
         }
     }
 }

@@ -16,7 +16,7 @@ use service::http::ApiError;
 use service::secrets::KEY_PREFIX;
 
 use crate::audit::AuditLog;
-use crate::jwt::{Issuer, JwtError};
+use crate::jwt::{ClaimNames, Issuer, JwtError};
 use crate::mirror::{Mirror, STALE_AFTER};
 use crate::secret::Secret;
 use crate::store::Store;
@@ -61,8 +61,10 @@ impl Authenticator {
     ) -> Self {
         let store = kv.map(|kv| Store::new(kv, &secret, Arc::clone(&clock)));
         let issuer = settings.jwt_issuer.as_deref().zip(settings.jwt_audience.as_deref());
-        let issuer =
-            issuer.map(|(url, audience)| Arc::new(Issuer::new(url, audience, credentials, store.clone(), clock)));
+        let issuer = issuer.map(|(url, audience)| {
+            let names = ClaimNames::new(settings);
+            Arc::new(Issuer::new(url, audience, names, credentials, store.clone(), clock))
+        });
         let stored = store.map(|store| {
             let audit = AuditLog::new(name, store.clone(), settings.audit_keep_days);
             Arc::new(KvParts {
@@ -169,7 +171,13 @@ impl KvParts {
                 return Err(cannot_check("the KV does not answer"));
             }
             let entry = self.mirror.find(id, sha256, now);
-            let entry = entry.ok_or_else(|| unauthorized("the key is unknown, revoked or expired"))?;
+            let entry = entry.ok_or_else(|| {
+                unauthorized(if self.mirror.is_foreign(id) {
+                    "the key was made with another SECRET than this server has; after a restore, start with the SECRET of the saved installation"
+                } else {
+                    "the key is unknown, revoked or expired"
+                })
+            })?;
             Ok(Authentication {
                 principal: entry.principal.clone(),
                 expires_at: entry.record.expires_at,

@@ -11,7 +11,7 @@ use http::{HeaderName, Method, StatusCode};
 use service::auth::{Answer, COORDINATOR, Guard, Identity, Next, Peer, Principal, Right, Role};
 use service::http::{ApiError, detached};
 
-use crate::audit::{Call, Event};
+use crate::audit::Call;
 use crate::authenticator::Authenticator;
 use crate::{credential, streams, token};
 
@@ -74,8 +74,9 @@ impl Authenticator {
         if let Err(error) = authorize(&principal, right) {
             return self.note_refusal(&call, &principal, error.into_response());
         }
-        let is_audited =
-            !head.method.is_safe() && !matches!(right, Right::Public | Right::AnyKey) && principal.may(Right::Operate);
+        let is_audited = (!head.method.is_safe() || call.is_export())
+            && !matches!(right, Right::Public | Right::AnyKey)
+            && principal.may(Right::Operate);
         head.extensions.insert(principal.clone());
         let answer = next(Request::from_parts(head, body));
         if is_audited {
@@ -110,7 +111,7 @@ impl Authenticator {
         if let (None, Some(stored)) = (response.extensions().get::<Audited>(), &self.stored) {
             stored
                 .audit
-                .add(stored.audit.entry(Event::Change, call, who, response.status()));
+                .add(stored.audit.entry(call.event(), call, who, response.status()));
         }
         response
     }

@@ -4,7 +4,7 @@
 //! changed. It does not use `GET /watch`, because a single watcher makes kvfront follow every write of every node. A read also proves
 //! that a quorum was reached, which a quiet stream does not.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use service::{Heartbeat, Shutdown};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::record::{Record, key_of};
+use crate::record::{KEYS, Record, key_of};
 use crate::store::{AUTH_PREFIX, Store, unavailable};
 
 /// A copy that was not confirmed for this long may hold revoked keys, and is not used.
@@ -53,6 +53,8 @@ pub(crate) struct Mirror {
 struct Snapshot {
     /// By their key in the KV.
     entries: HashMap<String, Arc<Entry>>,
+    /// The KV's keys of API keys that are not sealed with this server's secret.
+    foreign: HashSet<String>,
     /// Unix seconds. The wall clock also counts the time that a machine was suspended.
     confirmed_at: u64,
 }
@@ -93,6 +95,11 @@ impl Mirror {
         Some(Arc::clone(entry))
     }
 
+    /// Whether the API key with this id is stored, but not sealed with this server's secret.
+    pub(crate) fn is_foreign(&self, id: &str) -> bool {
+        self.copy().foreign.contains(&key_of(id))
+    }
+
     /// The entries whose key in the KV begins with `prefix`, oldest first.
     pub(crate) fn list(&self, prefix: &str) -> Vec<(String, Arc<Entry>)> {
         let copy = self.copy();
@@ -131,33 +138,42 @@ impl Mirror {
             .await?
             .map(|item| item.version);
         let is_current = matches!(scanned, Some((at, known)) if *known == revision && at.elapsed() < SCAN_EVERY);
-        let entries = if is_current { None } else { Some(self.scan().await?) };
+        let found = if is_current { None } else { Some(self.scan().await?) };
         let mut copy = self.copy.write().unwrap_or_else(PoisonError::into_inner);
-        copy.confirmed_at = now;
-        if let Some(entries) = entries {
-            copy.entries = entries;
+        if let Some(found) = found {
+            let count = found.foreign.len();
+            if count > 0 && count != copy.foreign.len() {
+                tracing::warn!(
+                    "{count} stored API keys were made with another SECRET and do not count; \
+                     after a restore, start with the SECRET of the saved installation"
+                );
+            }
+            *copy = found;
             *scanned = Some((Instant::now(), revision));
         }
+        copy.confirmed_at = now;
         Ok(())
     }
 
-    async fn scan(&self) -> Result<HashMap<String, Arc<Entry>>, KvError> {
-        let (mut entries, mut after) = (HashMap::new(), None);
+    async fn scan(&self) -> Result<Snapshot, KvError> {
+        let (mut found, mut after) = (Snapshot::default(), None);
         loop {
             let page = self
                 .store
                 .kv
                 .scan::<Box<RawValue>>(AUTH_PREFIX, after.as_deref(), PAGE, false)
                 .await?;
-            entries.extend(
-                page.items
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|item| Some((item.key.clone(), self.entry(item)?))),
-            );
+            for item in page.items.into_iter().flatten() {
+                let key = item.key.clone();
+                if let Some(entry) = self.entry(item) {
+                    found.entries.insert(key, entry);
+                } else if key.starts_with(KEYS) {
+                    found.foreign.insert(key);
+                }
+            }
             after = page.next;
             if after.is_none() {
-                return Ok(entries);
+                return Ok(found);
             }
         }
     }

@@ -10,6 +10,7 @@ use http_client::{Client, Method, Options};
 use kv_client::testing::FakeKv;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
+use service::auth::{Right, SecurityArgs};
 use service::door::DoorArgs;
 use service::http::{Limits, Server, serve_router};
 use service::metrics::Metrics;
@@ -39,18 +40,26 @@ async fn serve(router: Router, limits: Limits) -> String {
 
 impl Installation {
     async fn start(kv: &FakeKv, issuer: Option<&str>) -> Self {
+        Self::start_with(kv, issuer, |_| {}).await
+    }
+
+    async fn start_with(kv: &FakeKv, issuer: Option<&str>, configure: impl FnOnce(&mut SecurityArgs)) -> Self {
         let mut door = DoorArgs::default();
         door.security.secure = Some(true);
         door.security.secret.secret = Some(SECRET.to_owned().into());
         door.security.jwt_issuer = issuer.map(str::to_owned);
         door.security.jwt_audience = issuer.map(|_| "us".to_owned());
+        configure(&mut door.security);
         let now_sec = Arc::new(AtomicU64::new(START_SEC));
         let time = Arc::clone(&now_sec);
         let clock = Arc::new(move || time.load(Ordering::Relaxed) * 1_000);
         let access = Access::with_clock("gateway", &door, KeySource::Required(&kv.url), clock).unwrap();
         let tasks = Tasks::new(Shutdown::new());
         access.start(&tasks);
-        let router = Server::new(tasks.clone(), Metrics::new("test"), 4_096, access.guard()).router(access.routes());
+        let routes = (access.routes().get("/export", Right::Admin, async || "{}"))
+            .post("/backup/snapshot", Right::Admin, async || "{}")
+            .post("/backup/restore", Right::Admin, async || "{}");
+        let router = Server::new(tasks.clone(), Metrics::new("test"), 4_096, access.guard()).router(routes);
         Self {
             url: serve(router, access.limits()).await,
             access,
@@ -89,7 +98,7 @@ impl Installation {
     }
 
     async fn status(&self, key: &str) -> u16 {
-        let checked = self.access.check(Some(key), service::auth::Right::AnyKey).await;
+        let checked = self.access.check(Some(key), Right::AnyKey).await;
         checked.map_or_else(|error| error.status.as_u16(), |_| 200)
     }
 }
@@ -246,4 +255,149 @@ async fn an_issuers_keys_are_read_rarely_and_kept_for_a_day() {
     assert_eq!(server.status(&token(2)).await, 200);
     server.pass(1);
     assert_eq!(server.status(&token(2)).await, 503);
+}
+
+#[tokio::test]
+async fn settings_name_the_claims_of_roles_and_tenant() {
+    let pair = Ed25519KeyPair::from_seed_unchecked(&[1; 32]).unwrap();
+    let encode = |bytes: &[u8]| BASE64_URL_SAFE_NO_PAD.encode(bytes);
+    let document = Arc::new(Mutex::new(String::new()));
+    let served = Arc::clone(&document);
+    let answer = move || std::future::ready(served.lock().unwrap().clone());
+    let url = serve(Router::new().fallback(answer), Limits::default()).await;
+    let key = json!({"kty": "OKP", "crv": "Ed25519", "x": encode(pair.public_key().as_ref())});
+    *document.lock().unwrap() = json!({"issuer": url, "jwks_uri": url, "keys": [key]}).to_string();
+    let kv = FakeKv::start().await;
+
+    // The roles and the tenant that the token gets, or why it is rejected.
+    let identify = async |roles: &str, tenant: Option<&str>, mut claims: Value| {
+        let server = Installation::start_with(&kv, Some(&url), |settings| {
+            settings.jwt_roles_claim = roles.split_terminator(',').map(str::to_owned).collect();
+            settings.jwt_tenant_claim = tenant.map(str::to_owned);
+        })
+        .await;
+        (claims["iss"], claims["aud"]) = (json!(url), json!("us"));
+        (claims["sub"], claims["exp"]) = (json!("s"), json!(2 * START_SEC));
+        let signed = [json!({"alg": "EdDSA"}), claims]
+            .map(|part| encode(part.to_string().as_bytes()))
+            .join(".");
+        let token = format!("{signed}.{}", encode(pair.sign(signed.as_bytes()).as_ref()));
+        eventually("the issuer's keys", async || {
+            (server.status(&token).await != 503).then_some(())
+        })
+        .await;
+        let checked = server
+            .access
+            .authenticator
+            .as_ref()
+            .unwrap()
+            .check(Some(&token), false)
+            .await;
+        server.tasks.stop().await;
+        match checked {
+            Ok(accepted) => format!("{} of {}", json!(accepted.principal.roles), accepted.principal.tenant),
+            Err(error) => error.detail,
+        }
+    };
+    let keycloak = json!({
+        "scope": "admin", "organization": ["shop"],
+        "realm_access": {"roles": ["offline_access", "viewer", "former admin", "service"]},
+        "resource_access": {"fleet.example": {"roles": ["kv:zones", "viewer"]}},
+    });
+    let auth0 = json!({
+        "permissions": ["customer"], "https://example.com/roles": ["viewer"], "https://example.com/app": {"shop": 42},
+    });
+    let entra = json!({"scp": "User.Read customer", "roles": ["operator"], "tid": "72f9-88bf"});
+    for (roles, tenant, claims, expected) in [
+        (
+            "",
+            None,
+            json!({"scope": "openid customer", "roles": ["admin"]}),
+            r#"["customer"] of default"#,
+        ),
+        (
+            "",
+            None,
+            json!({"scope": ["openid viewer"], "tenant": "a"}),
+            r#"["viewer"] of a"#,
+        ),
+        (
+            "scp, roles",
+            Some("tid"),
+            entra.clone(),
+            r#"["customer","operator"] of 72f9-88bf"#,
+        ),
+        (
+            "realm_access.roles,resource_access.fleet.example.roles",
+            Some("organization"),
+            keycloak,
+            r#"["viewer","kv:zones"] of shop"#,
+        ),
+        (
+            "permissions,https://example.com/roles",
+            Some("https://example.com/app.shop"),
+            auth0,
+            r#"["customer","viewer"] of 42"#,
+        ),
+        ("roles", Some("org"), entra.clone(), r#"["operator"] of default"#),
+        ("scp", Some("org"), entra, "no `org`, which JWT_TENANT_CLAIM names"),
+        ("", Some("org"), json!({"org": ["a", "b"]}), "`org` has 2 entries"),
+        ("", Some("org"), json!({"org": {"a": 1}}), "`org` is no text"),
+    ] {
+        let got = identify(roles, tenant, claims).await;
+        assert!(got.contains(expected), "{roles} {tenant:?}: {got}");
+    }
+}
+
+#[test]
+fn a_claim_setting_that_cannot_work_is_rejected() {
+    for (issuer, name) in [
+        (true, "scp roles"),
+        (true, "realm_access."),
+        (true, ""),
+        (false, "roles"),
+    ] {
+        let mut settings = SecurityArgs {
+            secure: Some(true),
+            jwt_issuer: issuer.then(|| "https://issuer.example".to_owned()),
+            jwt_audience: issuer.then(|| "us".to_owned()),
+            jwt_roles_claim: vec![name.to_owned()],
+            ..SecurityArgs::default()
+        };
+        settings.secret.secret = Some(SECRET.to_owned().into());
+        let error = settings.validate().unwrap_err().to_string();
+        assert!(error.contains("JWT_ROLES_CLAIM") && error.contains(name), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_was_made_with_another_secret_says_so() {
+    let kv = FakeKv::start().await;
+    let [_, key] = Installation::start(&kv, None).await.key(None).await;
+    let other = |settings: &mut SecurityArgs| settings.secret.secret = Some(format!("{SECRET}, but another").into());
+    let server = Installation::start_with(&kv, None, other).await;
+    let error = eventually("the keys", async || {
+        let checked = server.access.check(Some(&key), Right::AnyKey).await;
+        checked.err().filter(|error| error.status == 401)
+    })
+    .await;
+    assert!(error.detail.contains("another SECRET"), "{}", error.detail);
+}
+
+#[tokio::test]
+async fn backups_and_restores_are_audited() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    server.admin(Method::GET, "/export", &Value::Null).await;
+    for path in ["/backup/snapshot", "/backup/restore"] {
+        server.admin(Method::POST, path, &Value::Null).await;
+    }
+    let log = eventually("all entries", async || {
+        Some(server.admin(Method::GET, "/audit", &Value::Null).await).filter(|log| log["count"] == 3)
+    })
+    .await;
+    let events = log["items"].as_array().unwrap().iter();
+    let mut events: Vec<_> = events.map(|entry| entry["event"].as_str().unwrap()).collect();
+    events.sort_unstable();
+    assert_eq!(events, ["backup", "backup", "restore"]);
 }

@@ -2,6 +2,7 @@
 //!
 //! The KV has a copy of them, for a server that starts while the provider is down.
 
+mod claims;
 mod verify;
 
 use std::num::NonZeroUsize;
@@ -16,6 +17,7 @@ use serde_json::Value;
 use service::clock::WallClock;
 use service::{Heartbeat, Shutdown};
 
+pub(crate) use self::claims::ClaimNames;
 use self::verify::{Claims, Jwt, PublicKey};
 use crate::store::Store;
 use crate::token;
@@ -46,6 +48,7 @@ pub(crate) enum JwtError {
 pub(crate) struct Issuer {
     url: String,
     audience: String,
+    claim_names: ClaimNames,
     client: Client,
     store: Option<Store>,
     clock: WallClock,
@@ -77,6 +80,7 @@ impl Issuer {
     pub(crate) fn new(
         url: &str,
         audience: &str,
+        claim_names: ClaimNames,
         credentials: &Credentials,
         store: Option<Store>,
         clock: WallClock,
@@ -89,6 +93,7 @@ impl Issuer {
         Self {
             url: url.to_owned(),
             audience: audience.to_owned(),
+            claim_names,
             client: Client::new(credentials, options),
             store,
             clock,
@@ -130,7 +135,7 @@ impl Issuer {
         }
         let set = self.keys().ok_or(JwtError::NoKeys)?;
         let claims = jwt
-            .verify(&set.keys, &self.url, &self.audience, self.now())
+            .verify(&set.keys, &self.url, &self.audience, &self.claim_names, self.now())
             .map_err(JwtError::Invalid)?;
         lock(&set.verified).put(hash, claims.clone());
         Ok(claims)

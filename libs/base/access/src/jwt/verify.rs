@@ -8,7 +8,9 @@ use ring::signature::{
     ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
 };
 use serde_json::Value;
-use service::auth::{DEFAULT_TENANT, Identity, Principal, check_tenant};
+use service::auth::{Identity, Principal, check_tenant};
+
+use super::ClaimNames;
 
 /// Longest token, in bytes.
 const TOKEN_MAX_BYTES: usize = 16 * 1024;
@@ -111,7 +113,14 @@ impl<'a> Jwt<'a> {
     }
 
     /// Checks the signature and the claims at `now`, in Unix seconds. The error says what is wrong.
-    pub(super) fn verify(&self, keys: &[PublicKey], issuer: &str, audience: &str, now: u64) -> Result<Claims, String> {
+    pub(super) fn verify(
+        &self,
+        keys: &[PublicKey],
+        issuer: &str,
+        audience: &str,
+        names: &ClaimNames,
+        now: u64,
+    ) -> Result<Claims, String> {
         let need = |holds: bool, otherwise: &str| holds.then_some(()).ok_or_else(|| otherwise.to_owned());
         let is_signed = keys.iter().any(|key| self.names(key) && key.has_signed(self));
         need(
@@ -134,20 +143,14 @@ impl<'a> Jwt<'a> {
             (1..=SUBJECT_MAX_BYTES).contains(&subject.len()),
             "`sub` is missing or too long",
         )?;
-        let tenant = claims
-            .get("tenant")
-            .map_or(Some(DEFAULT_TENANT), Value::as_str)
-            .ok_or("`tenant` is no text")?;
-        check_tenant(tenant)?;
-        // Scopes that are not roles, such as `openid`, are ignored.
-        let roles = texts(&claims["scope"])
-            .flat_map(str::split_whitespace)
-            .filter_map(|scope| scope.parse().ok());
+        let roles = names.roles(claims);
+        let tenant = names.tenant(claims, &roles).map_err(|error| error.to_string())?;
+        check_tenant(&tenant)?;
         let identity = Identity {
             id: format!("jwt:{subject}"),
             name: subject.to_owned(),
-            tenant: tenant.to_owned(),
-            roles: roles.collect(),
+            tenant,
+            roles,
         };
         Ok(Claims {
             principal: identity.into(),

@@ -32,6 +32,14 @@ pub struct SecurityArgs {
     #[arg(long, env = "JWT_AUDIENCE", value_name = "NAME", help_heading = HEADING)]
     pub jwt_audience: Option<String>,
 
+    /// The claims of these tokens that hold roles, separated by commas, such as `scp,roles` or `realm_access.roles`. Unset: `scope`
+    #[arg(long, env = "JWT_ROLES_CLAIM", value_delimiter = ',', value_name = "CLAIMS", help_heading = HEADING)]
+    pub jwt_roles_claim: Vec<String>,
+
+    /// The claim that holds the tenant, such as `tid` or `org_id`; a customer's token must then have it. Unset: `tenant`, if it is there
+    #[arg(long, env = "JWT_TENANT_CLAIM", value_name = "CLAIM", help_heading = HEADING)]
+    pub jwt_tenant_claim: Option<String>,
+
     /// Days that entries of the audit log are kept, 1 to 3650
     #[arg(long, env = "AUDIT_KEEP_DAYS", default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=3650),
         value_name = "DAYS", help_heading = HEADING)]
@@ -71,8 +79,32 @@ impl SecurityArgs {
                 "only one",
                 "both or neither",
             )),
-            _ => Ok(()),
+            _ => self.validate_claims(),
         }
+    }
+
+    fn validate_claims(&self) -> Result<(), SettingError> {
+        let roles = self
+            .jwt_roles_claim
+            .iter()
+            .map(|name| ("JWT_ROLES_CLAIM (--jwt-roles-claim)", name));
+        let tenant = self
+            .jwt_tenant_claim
+            .iter()
+            .map(|name| ("JWT_TENANT_CLAIM (--jwt-tenant-claim)", name));
+        for (setting, name) in roles.chain(tenant) {
+            let is_name =
+                |part: &str| !part.is_empty() && !part.contains(|letter: char| letter == ',' || letter.is_whitespace());
+            if !name.trim().split('.').all(is_name) {
+                let takes = "the name of a claim without spaces, or a path such as realm_access.roles";
+                return Err(SettingError::new(setting, format!("{name:?}"), takes));
+            }
+            if self.jwt_issuer.is_none() {
+                let got = format!("{name:?} without JWT_ISSUER");
+                return Err(SettingError::new(setting, got, "JWT_ISSUER and JWT_AUDIENCE too"));
+            }
+        }
+        Ok(())
     }
 }
 
