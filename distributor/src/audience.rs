@@ -6,7 +6,8 @@ use std::collections::HashSet;
 use jobs::{DbError, Transaction};
 use requests::Refusal;
 
-use crate::distribution::{PriorityName, Receiver};
+use crate::creator::Creator;
+use crate::distribution::{NewDistribution, PriorityName, Receiver};
 use crate::event::Event;
 use crate::reporting::{self, Listener};
 use crate::rules;
@@ -99,4 +100,32 @@ pub(crate) struct Routing {
     pub(crate) priority: Option<PriorityName>,
     /// JSON from a rule's template.
     pub(crate) payload: Option<String>,
+}
+
+impl Routing {
+    /// Stores the distributions of an event that nobody submitted. `usual` applies where no rule has decided.
+    ///
+    /// The staff's receivers get a distribution of their own, because its status shows their names and responses.
+    pub(crate) fn distribute(
+        self,
+        usual: &NewDistribution<'_>,
+        tx: &mut dyn Transaction,
+        now: i64,
+    ) -> Result<(), DbError> {
+        let is_for_staff = |receiver: &Receiver| [receiver.creator, usual.creator].contains(&Creator::Staff);
+        let (of_staff, others): (Vec<_>, Vec<_>) = self.receivers.into_iter().partition(is_for_staff);
+        for (creator, receivers) in [(Creator::Staff, of_staff), (usual.creator, others)] {
+            if receivers.is_empty() {
+                continue;
+            }
+            let distribution = NewDistribution {
+                creator,
+                priority: self.priority.unwrap_or(usual.priority),
+                payload: self.payload.as_deref().unwrap_or(usual.payload),
+                ..*usual
+            };
+            distribution.store(tx, &receivers, now)?;
+        }
+        Ok(())
+    }
 }

@@ -9,8 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::audience::Audience;
 use crate::batch_progress::{Place, advance};
+use crate::caller::Caller;
 use crate::channels::Channels;
 use crate::distribution;
+use crate::stored_chain;
 use crate::submission::{Submission, check_callback};
 use crate::vault::Vault;
 
@@ -99,9 +101,10 @@ impl Batch {
         hash: &str,
         tx: &mut dyn Transaction,
         vault: &Vault,
-        owner: &str,
+        caller: &Caller,
         now: i64,
     ) -> Result<BatchReceipt, Refusal> {
+        let owner = caller.tenant.as_str();
         let key = self.options.idempotency_key.as_deref();
         // Matching by id lets a retry find the batch after a commit whose answer was lost.
         let known = tx.query(
@@ -124,8 +127,9 @@ impl Batch {
         let callback = options.callback_url.as_deref().map(|url| vault.seal(url));
         let is_sequential = options.parallel_execution == Some(false);
         tx.execute(
-            "INSERT INTO distribution_batches (id, owner, idempotency_key, body_hash, created_at, is_sequential, fails_fast, callback_url)
-             VALUES ($1, $2, $3, $4, $5, $6, $7, $8)",
+            "INSERT INTO distribution_batches (id, owner, idempotency_key, body_hash, created_at, is_sequential, fails_fast, callback_url,
+                 creator, chain)
+             VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
             &[
                 id.into(),
                 owner.into(),
@@ -135,6 +139,8 @@ impl Batch {
                 is_sequential.into(),
                 (options.fail_fast == Some(true)).into(),
                 callback.transpose().map_err(|error| Refusal::failed(&error))?.into(),
+                caller.creator.into(),
+                stored_chain::column(&caller.chain),
             ],
         )?;
         let publishes = self.distributions.iter().any(Submission::is_published);
@@ -144,7 +150,7 @@ impl Batch {
         let mut ended = Vec::new();
         for (index, distribution) in self.distributions.iter().enumerate() {
             let accepted = distribution
-                .store(&audience, None, Some(place), tx, vault, now)
+                .store((caller, &audience), None, Some(place), tx, vault, now)
                 .map_err(in_distribution(index))?;
             if accepted.destinations == 0 {
                 ended.push(accepted.id.clone());

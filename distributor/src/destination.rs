@@ -13,7 +13,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 use crate::audit;
+use crate::caller::Caller;
 use crate::channels::{Access, Channels, Configuration, Protocol};
+use crate::creator::Creator;
 use crate::health::{self, HealthCheck};
 use crate::vault::Vault;
 
@@ -79,6 +81,8 @@ pub(crate) struct Registration {
     health_check: Option<Option<HealthCheck>>,
     tags: Option<Vec<String>>,
     status: Option<DestinationStatus>,
+    /// Staff may assign a destination to themselves or to the customers.
+    creator: Option<Creator>,
 }
 
 /// Tells `null` from a missing field.
@@ -106,10 +110,11 @@ pub(crate) struct Destination {
     pub(crate) created_at: i64,
     pub(crate) last_used: Option<i64>,
     pub(crate) usage_count: i64,
+    pub(crate) creator: Creator,
 }
 
 const COLUMNS: &str = "id, name, description, status, configuration, field_mapping, tags, secret, old_secret, \
-                       old_secret_until, created_at, last_used, usage_count, health_check, is_healthy, checked_at";
+                       old_secret_until, created_at, last_used, usage_count, health_check, is_healthy, checked_at, creator";
 
 impl Configuration {
     /// Validates the fields. `field` is the prefix of their names in errors.
@@ -173,6 +178,17 @@ impl Registration {
         }
     }
 
+    /// Whether it changes where `old` sends requests.
+    fn redirects(&self, old: &Destination) -> bool {
+        let endpoint = self.configuration.as_ref().and_then(|change| change.endpoint.as_ref());
+        endpoint.is_some_and(|new| *new != old.configuration.endpoint)
+            || self.protocol.is_some_and(|new| new != old.configuration.protocol)
+            || self
+                .health_check
+                .as_ref()
+                .is_some_and(|new| new.is_some() && *new != old.health_check)
+    }
+
     fn check(&self, channels: &Channels) -> Result<(), Refusal> {
         if let Some(name) = &self.name {
             check_name("name", name)?;
@@ -199,7 +215,13 @@ impl Registration {
     }
 
     /// A new destination.
-    pub(crate) fn into_destination(self, channels: &Channels, vault: &Vault, now: i64) -> Result<Destination, Refusal> {
+    pub(crate) fn into_destination(
+        self,
+        sender: Creator,
+        channels: &Channels,
+        vault: &Vault,
+        now: i64,
+    ) -> Result<Destination, Refusal> {
         let missing = |field: &str| Refusal::invalid(field, "missing");
         let name = self.name.clone().ok_or_else(|| missing("name"))?;
         self.protocol.ok_or_else(|| missing("protocol"))?;
@@ -226,13 +248,24 @@ impl Registration {
             created_at: now,
             last_used: None,
             usage_count: 0,
+            creator: sender,
         };
-        self.applied_to(blank, channels, now)
+        self.applied_to(blank, sender, channels, now)
     }
 
     /// Overlays `old` with the fields that are set here.
-    pub(crate) fn applied_to(self, old: Destination, channels: &Channels, now: i64) -> Result<Destination, Refusal> {
+    pub(crate) fn applied_to(
+        self,
+        old: Destination,
+        sender: Creator,
+        channels: &Channels,
+        now: i64,
+    ) -> Result<Destination, Refusal> {
+        let creator = sender.assigns(Some(old.creator), self.creator, self.redirects(&old))?;
+        let channels = &channels.for_creator(creator);
         self.check(channels)?;
+        // A destination whose address is no longer allowed can still be switched off.
+        let is_reconfigured = self.configuration.is_some() || self.protocol.is_some() || creator != old.creator;
         let hears = !old.configuration.events.is_empty();
         let protocol = self.protocol.unwrap_or(old.configuration.protocol);
         let configuration = match self.configuration {
@@ -250,7 +283,9 @@ impl Registration {
                 access: change.access.applied_to(old.configuration.access),
             },
         };
-        configuration.check("configuration.", channels)?;
+        if is_reconfigured {
+            configuration.check("configuration.", channels)?;
+        }
         let status = self.status.unwrap_or(old.status);
         let returns = old.status == DestinationStatus::Deprecated && status != old.status;
         let begins = !hears && !configuration.events.is_empty();
@@ -258,6 +293,7 @@ impl Registration {
             name: self.name.unwrap_or(old.name),
             description: self.description.unwrap_or(old.description),
             status,
+            creator,
             configuration,
             field_mapping: self
                 .transform_config
@@ -292,6 +328,7 @@ impl Destination {
             health_check: open_some(13)?.map(|check| json(&check)).transpose()?,
             is_healthy: row.get::<Option<i64>>(14)?.map(|healthy| healthy != 0),
             checked_at: row.get(15)?,
+            creator: Creator::read(row, 16)?,
         })
     }
 
@@ -341,13 +378,14 @@ impl Destination {
         let health_check = self.health_check.as_ref().map(|check| seal(&text(check))).transpose()?;
         tx.execute(
             "INSERT INTO destinations (id, owner, name, description, protocol, status, configuration, events, field_mapping,
-                 tags, secret, old_secret, old_secret_until, created_at, updated_at, usage_count, health_check)
-             VALUES ($1, $2, $3, $4, $16, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, 0, $15)
+                 tags, secret, old_secret, old_secret_until, created_at, updated_at, usage_count, health_check, creator)
+             VALUES ($1, $2, $3, $4, $16, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, 0, $15, $17)
              ON CONFLICT (id) DO UPDATE SET name = excluded.name, description = excluded.description,
                  status = excluded.status, protocol = excluded.protocol, configuration = excluded.configuration, events = excluded.events,
                  field_mapping = excluded.field_mapping, tags = excluded.tags, secret = excluded.secret,
                  old_secret = excluded.old_secret, old_secret_until = excluded.old_secret_until,
-                 created_at = excluded.created_at, updated_at = excluded.updated_at, health_check = excluded.health_check",
+                 created_at = excluded.created_at, updated_at = excluded.updated_at, health_check = excluded.health_check,
+                 creator = excluded.creator",
             &[
                 (&self.id).into(),
                 owner.into(),
@@ -365,11 +403,20 @@ impl Destination {
                 now.into(),
                 health_check.into(),
                 self.configuration.protocol.name().into(),
+                self.creator.into(),
             ],
         )?;
 
         let details = serde_json::json!({ "name": self.name, "status": self.status.name() });
-        audit::note(tx, owner, action, ("destination", &self.id), &details, now)?;
+        audit::note_as(
+            self.creator,
+            tx,
+            owner,
+            action,
+            ("destination", &self.id),
+            &details,
+            now,
+        )?;
         Ok(health::plan(tx, self, now)?)
     }
 }
@@ -386,11 +433,12 @@ impl DestinationStatus {
     }
 }
 
-/// All destinations of `owner`, by name.
-pub(crate) fn all(tx: &mut dyn Transaction, vault: &Vault, owner: &str) -> Result<Vec<Destination>, DbError> {
+/// All destinations that the caller may see, by name.
+pub(crate) fn all(tx: &mut dyn Transaction, vault: &Vault, caller: &Caller) -> Result<Vec<Destination>, DbError> {
+    let visible = caller.creator.visible("destinations");
     let rows = tx.query(
-        &format!("SELECT {COLUMNS} FROM destinations WHERE owner = $1 ORDER BY name"),
-        &[owner.into()],
+        &format!("SELECT {COLUMNS} FROM destinations WHERE owner = $1 AND {visible} ORDER BY name"),
+        &[(&caller.tenant).into()],
     )?;
     rows.iter().map(|row| Destination::read(row, vault)).collect()
 }
@@ -404,15 +452,21 @@ pub(crate) fn find(tx: &mut dyn Transaction, vault: &Vault, id: &str) -> Result<
     rows.first().map(|row| Destination::read(row, vault)).transpose()
 }
 
-/// The destination of `owner` with this id, for a change.
+/// The destination with this id, for a change by the caller.
 ///
 /// # Errors
 /// [`Refusal::NotFound`]
-pub(crate) fn owned(tx: &mut dyn Transaction, vault: &Vault, owner: &str, id: &str) -> Result<Destination, Refusal> {
+pub(crate) fn owned(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    caller: &Caller,
+    id: &str,
+) -> Result<Destination, Refusal> {
+    let visible = caller.creator.visible("destinations");
     // Locks the row until the commit.
     let found = tx.execute(
-        "UPDATE destinations SET id = id WHERE id = $1 AND owner = $2",
-        &[id.into(), owner.into()],
+        &format!("UPDATE destinations SET id = id WHERE id = $1 AND owner = $2 AND {visible}"),
+        &[id.into(), (&caller.tenant).into()],
     )?;
     let found = if found == 0 { None } else { find(tx, vault, id)? };
     found.ok_or_else(|| Refusal::NotFound(format!("no destination {id:?}")))

@@ -6,6 +6,7 @@ use std::ops::Range;
 use jobs::queue::{self, NewJob};
 use jobs::{DbError, Priority, Transaction};
 use requests::Refusal;
+use requests::chain::Chain;
 use requests::stored::text;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -14,9 +15,11 @@ use uuid::Uuid;
 use crate::audit;
 use crate::batch_progress::{self, Place};
 use crate::channels::{Configuration, Protocol};
+use crate::creator::Creator;
 use crate::destination::{DestinationStatus, server_of};
 use crate::reporting;
 use crate::status;
+use crate::stored_chain;
 use crate::subscriber::Subscriber;
 use crate::vault::Vault;
 
@@ -61,6 +64,10 @@ pub(crate) struct NewDistribution<'a> {
     pub(crate) subscription_id: Option<&'a str>,
     /// The person that the payload is about.
     pub(crate) data_subject: Option<&'a str>,
+    /// Decides who sees it.
+    pub(crate) creator: Creator,
+    /// What led to it.
+    pub(crate) chain: Option<&'a Chain>,
 }
 
 /// One receiver of a distribution.
@@ -73,6 +80,8 @@ pub(crate) struct Receiver {
     pub(crate) target: Option<String>,
     /// The queue lane of its deliveries: the destination's id, the server or the protocol.
     pub(crate) lane: String,
+    /// Who chose its address.
+    pub(crate) creator: Creator,
 }
 
 impl Receiver {
@@ -92,13 +101,17 @@ impl Receiver {
             name: name.to_owned(),
             target: None,
             lane: id.to_owned(),
+            creator: Creator::Staff,
         }
     }
 }
 
 impl From<&Subscriber> for Receiver {
     fn from(known: &Subscriber) -> Self {
-        Self::registered(&known.id, &known.name)
+        Self {
+            creator: known.creator,
+            ..Self::registered(&known.id, &known.name)
+        }
     }
 }
 
@@ -140,6 +153,7 @@ pub(crate) fn unregistered(vault: &Vault, name: &str, configuration: &Configurat
                 .map_err(|error| Refusal::failed(&error))?,
         ),
         lane,
+        creator: Creator::Staff,
     })
 }
 
@@ -161,6 +175,8 @@ impl<'a> NewDistribution<'a> {
             batch: None,
             subscription_id: None,
             data_subject: None,
+            creator: Creator::Staff,
+            chain: None,
         }
     }
 
@@ -171,8 +187,8 @@ impl<'a> NewDistribution<'a> {
         tx.execute(
             "INSERT INTO distribution_jobs (id, owner, tenant_id, status, priority, data_type, callback_url, callback_told,
                  callback_of, idempotency_key, body_hash, created_at, completed_at, expires_at, max_retries, batch_id, subscription_id,
-                 data_subject)
-             VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)",
+                 data_subject, creator, chain)
+             VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19)",
             &[
                 (&id).into(),
                 self.owner.into(),
@@ -191,6 +207,8 @@ impl<'a> NewDistribution<'a> {
                 self.batch.map(|batch| batch.id).into(),
                 self.subscription_id.into(),
                 self.data_subject.into(),
+                self.creator.into(),
+                self.chain.map(stored_chain::column).into(),
             ],
         )?;
         tx.execute(
@@ -201,14 +219,15 @@ impl<'a> NewDistribution<'a> {
         for receiver in receivers {
             let delivery = Uuid::now_v7().to_string();
             tx.execute(
-                "INSERT INTO distribution_deliveries (id, distribution_id, destination_id, destination_name, target, status, attempts)
-                 VALUES ($1, $2, $3, $4, $5, 'pending', 0)",
+                "INSERT INTO distribution_deliveries (id, distribution_id, destination_id, destination_name, target, status, attempts, creator)
+                 VALUES ($1, $2, $3, $4, $5, 'pending', 0, $6)",
                 &[
                     (&delivery).into(),
                     (&id).into(),
                     receiver.destination_id.as_ref().into(),
                     (&receiver.name).into(),
                     receiver.target.as_ref().into(),
+                    receiver.creator.into(),
                 ],
             )?;
             // A failure pauses its lane, and must not hold up other tenants who use the same server.

@@ -1,8 +1,11 @@
 //! Events, their values for expressions, and patterns for their names.
 
 use expr::Values;
+use requests::chain::Chain;
 use requests::checks::show_time;
 use serde_json::{Value, json};
+
+use crate::creator::Creator;
 
 /// Longest payload, in bytes.
 pub(crate) const PAYLOAD_MAX: usize = 1024 * 1024;
@@ -18,6 +21,9 @@ pub(crate) struct Event<'a> {
     pub(crate) payload: &'a str,
     /// The person it is about, if that is known.
     pub(crate) data_subject: Option<&'a str>,
+    pub(crate) creator: Creator,
+    /// What led to it.
+    pub(crate) chain: &'a Chain,
 }
 
 impl Event<'_> {

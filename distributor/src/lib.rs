@@ -11,6 +11,7 @@
 //!
 //! Where to look:
 //! - `api`: the HTTP routes; `openapi`: its description
+//! - `caller`: who sends a request; `creator`: what customers may see; `unassigned`: rows without a creator
 //! - `destination`: who receives; `audience`: the receivers of an `event`; `subscriber`, `rules` and `filter`: what decides about that
 //! - `submission` and `batch`: what programs ask to send; `distribution`: what is sent; `status` and `batch_progress`: what
 //!   became of it
@@ -18,7 +19,7 @@
 //!   receiver works
 //! - `orders`: events from the orders in the KV; `reporting`: reports, and who gets them when; `stream`: events for those who
 //!   read them live
-//! - `vault`: how secrets are stored; `tables`: the database; `sweep`: what is deleted when; `privacy`: what is known about a
+//! - `vault`: how secrets are stored; `tables` and `stored_chain`: the database; `sweep`: what is deleted when; `privacy`: what is known about a
 //!   person; `audit`: who changed what; `stats`: how much was sent
 
 mod api;
@@ -26,8 +27,10 @@ mod audience;
 mod audit;
 mod batch;
 mod batch_progress;
+mod caller;
 mod channels;
 mod config;
+mod creator;
 mod delivery;
 mod destination;
 mod distribution;
@@ -43,11 +46,13 @@ mod rules;
 mod run;
 mod stats;
 mod status;
+mod stored_chain;
 mod stream;
 mod submission;
 mod subscriber;
 mod sweep;
 mod tables;
+mod unassigned;
 mod vault;
 mod webhook;
 

@@ -16,12 +16,14 @@ use jobs::{Clock, Database, DbError, Transaction};
 use kv_api::RawValue;
 use kv_client::{Change, Kv, WatchEvent};
 use lru::LruCache;
+use requests::chain::Chain;
 use serde::Deserialize;
 use service::auth::tenant_of;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::{Mutex, Notify, watch};
 
 use crate::audience::Audience;
+use crate::creator::Creator;
 use crate::distribution::NewDistribution;
 use crate::event::Event;
 use crate::vault::Vault;
@@ -41,6 +43,8 @@ struct Order {
     status: DeliveryStatus,
     #[serde(default)]
     history: Vec<HistoryEntry>,
+    /// What led to the order, if a webhook or a workflow placed it.
+    chain: Option<String>,
 }
 
 /// Turns changes of orders into events.
@@ -289,8 +293,13 @@ fn create_events(
         if !audiences.contains_key(&owner) {
             audiences.insert(owner.clone(), Audience::of(tx, vault, &owner, true, now)?);
         }
+        let chain = order
+            .chain
+            .as_deref()
+            .and_then(|chain| chain.parse().ok())
+            .unwrap_or_default();
         for entry in new {
-            create_event(tx, vault, entry, record, &owner, &audiences[&owner], now)?;
+            create_event(tx, vault, entry, record, &chain, &audiences[&owner], now)?;
         }
         tx.execute(
             "UPDATE orders_followed SET last_entry = $2, last_at = $3, is_open = $4 WHERE order_id = $1",
@@ -319,7 +328,7 @@ fn create_event(
     vault: &Vault,
     entry: &HistoryEntry,
     record: &RawValue,
-    owner: &str,
+    chain: &Chain,
     audience: &Audience,
     now: i64,
 ) -> Result<(), DbError> {
@@ -328,24 +337,19 @@ fn create_event(
         at: millis(entry.at),
         payload: record.get(),
         data_subject: None,
+        creator: Creator::Customer,
+        chain,
     };
-    let heard = audience.hear(&event, tx, vault, now)?;
-    if heard.receivers.is_empty() {
-        return Ok(());
-    }
     let distribution = NewDistribution {
         created_at: event.at,
         max_retries: None,
-        priority: heard.priority.unwrap_or_default(),
-        ..NewDistribution::new(
-            owner,
-            event.kind,
-            heard.payload.as_deref().unwrap_or(event.payload),
-            now,
-        )
+        creator: event.creator,
+        chain: Some(chain),
+        ..NewDistribution::new(&audience.owner, event.kind, event.payload, now)
     };
-    distribution.store(tx, &heard.receivers, now)?;
-    Ok(())
+    audience
+        .hear(&event, tx, vault, now)?
+        .distribute(&distribution, tx, now)
 }
 
 /// Unix seconds in milliseconds.

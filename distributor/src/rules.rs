@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::audit;
+use crate::caller::Caller;
 use crate::destination::TEXT_MAX;
 use crate::distribution::{PriorityName, Receiver};
 use crate::event::{Event, NAMES, PAYLOAD_MAX};
@@ -139,7 +140,14 @@ impl Rule {
     }
 
     /// Inserts a new rule, or replaces the one with the same name.
-    pub(crate) fn store(&self, is_new: bool, tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<(), Refusal> {
+    pub(crate) fn store(
+        &self,
+        is_new: bool,
+        tx: &mut dyn Transaction,
+        caller: &Caller,
+        now: i64,
+    ) -> Result<(), Refusal> {
+        let owner = caller.tenant.as_str();
         self.check(&destinations(tx, owner)?)?;
         let known = tx.query(
             "SELECT name, updated_at FROM distribution_rules WHERE owner = $1",
@@ -164,10 +172,10 @@ impl Rule {
             _ => {}
         }
         tx.execute(
-            "INSERT INTO distribution_rules (id, owner, name, priority, is_enabled, body, created_at, updated_at)
-             VALUES ($1, $2, $3, $4, $5, $6, $7, $7)
+            "INSERT INTO distribution_rules (id, owner, name, priority, is_enabled, body, created_at, updated_at, creator)
+             VALUES ($1, $2, $3, $4, $5, $6, $7, $7, $8)
              ON CONFLICT (owner, name) DO UPDATE SET priority = excluded.priority, is_enabled = excluded.is_enabled,
-                 body = excluded.body, updated_at = excluded.updated_at",
+                 body = excluded.body, updated_at = excluded.updated_at, creator = excluded.creator",
             &[
                 Uuid::now_v7().to_string().into(),
                 owner.into(),
@@ -176,6 +184,7 @@ impl Rule {
                 self.enabled.into(),
                 text(self).into(),
                 now.into(),
+                caller.creator.into(),
             ],
         )?;
         let action = if is_new { "add" } else { "update" };
@@ -234,9 +243,13 @@ pub(crate) fn decide(rules: &[Ready], event: &Event<'_>, registered: &[Subscribe
     decision
 }
 
-/// The rules of `owner`, highest priority first.
-pub(crate) fn all(tx: &mut dyn Transaction, owner: &str) -> Result<Vec<Rule>, DbError> {
-    Ok(read(tx, owner, "")?.into_iter().map(|(rule, _)| rule).collect())
+/// The rules that the caller may see, highest priority first.
+pub(crate) fn all(tx: &mut dyn Transaction, caller: &Caller) -> Result<Vec<Rule>, DbError> {
+    let visible = format!("AND {}", caller.creator.visible("distribution_rules"));
+    Ok(read(tx, &caller.tenant, &visible)?
+        .into_iter()
+        .map(|(rule, _)| rule)
+        .collect())
 }
 
 /// The enabled rules of `owner`, highest priority first.

@@ -6,6 +6,7 @@ use requests::Refusal;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::caller::Caller;
 use crate::status::percentage;
 
 /// The longest period, in hours: attempts are kept for 30 days.
@@ -25,25 +26,32 @@ pub(crate) struct Period {
 ///
 /// # Errors
 /// [`Refusal::Invalid`]
-pub(crate) fn of(tx: &mut dyn Transaction, owner: &str, period: Period, now: i64) -> Result<Value, Refusal> {
+pub(crate) fn of(tx: &mut dyn Transaction, caller: &Caller, period: Period, now: i64) -> Result<Value, Refusal> {
     let hours = period.hours.unwrap_or(HOURS_DEFAULT);
     if !(1..=HOURS_MAX).contains(&hours) {
         return Err(Refusal::invalid("hours", format!("{hours}; expected 1 to {HOURS_MAX}")));
     }
-    let limits = [owner.into(), (now - hours * 3_600_000).into(), LINES_MAX.into()];
+    let visible = caller.creator.visible("distribution_jobs");
+    let limits = [
+        (&caller.tenant).into(),
+        (now - hours * 3_600_000).into(),
+        LINES_MAX.into(),
+    ];
     let by_type = tx.query(
-        "SELECT data_type, count(*), sum(CASE WHEN status = 'completed' THEN 1 ELSE 0 END),
+        &format!(
+            "SELECT data_type, count(*), sum(CASE WHEN status = 'completed' THEN 1 ELSE 0 END),
              sum(CASE WHEN status = 'failed' THEN 1 ELSE 0 END), CAST(avg(completed_at - created_at) AS BIGINT)
-         FROM distribution_jobs WHERE owner = $1 AND created_at >= $2 AND callback_of IS NULL
-         GROUP BY data_type ORDER BY count(*) DESC, data_type LIMIT $3",
+         FROM distribution_jobs WHERE owner = $1 AND created_at >= $2 AND callback_of IS NULL AND {visible}
+         GROUP BY data_type ORDER BY count(*) DESC, data_type LIMIT $3"
+        ),
         &limits,
     )?;
     let by_destination = tx.query(
-        "SELECT destination_name, count(*), sum(CASE WHEN distribution_deliveries.status = 'success' THEN 1 ELSE 0 END),
+        &format!("SELECT destination_name, count(*), sum(CASE WHEN distribution_deliveries.status = 'success' THEN 1 ELSE 0 END),
              sum(CASE WHEN distribution_deliveries.status = 'failed' THEN 1 ELSE 0 END), CAST(avg(response_time_ms) AS BIGINT)
          FROM distribution_jobs JOIN distribution_deliveries ON distribution_id = distribution_jobs.id
-         WHERE owner = $1 AND distribution_jobs.created_at >= $2 AND callback_of IS NULL
-         GROUP BY destination_name ORDER BY count(*) DESC, destination_name LIMIT $3",
+         WHERE owner = $1 AND distribution_jobs.created_at >= $2 AND callback_of IS NULL AND {visible}
+         GROUP BY destination_name ORDER BY count(*) DESC, destination_name LIMIT $3"),
         &limits,
     )?;
     let lines = |rows: &[Row], name: &str, time: &str| {

@@ -3,9 +3,11 @@
 use jobs::db::{Row, Value as Column};
 use jobs::{DbError, Transaction};
 use requests::Refusal;
-use requests::checks::{date, show_time, time};
+use requests::checks::{period, show_time, time};
 use serde::Deserialize;
 use serde_json::{Value, json};
+
+use crate::caller::Caller;
 
 /// Most rows of a list.
 pub(crate) const LIMIT_MAX: i64 = 1_000;
@@ -26,28 +28,16 @@ pub(crate) struct Filter {
     offset: Option<i64>,
 }
 
-impl Filter {
-    /// The validated limit and offset.
-    pub(crate) fn limits(&self) -> Result<(i64, i64), Refusal> {
-        let (limit, offset) = (self.limit.unwrap_or(LIMIT_DEFAULT), self.offset.unwrap_or(0));
-        if !(1..=LIMIT_MAX).contains(&limit) {
-            return Err(Refusal::invalid("limit", format!("{limit}; expected 1 to {LIMIT_MAX}")));
-        }
-        if offset < 0 {
-            return Err(Refusal::invalid("offset", format!("{offset}; expected 0 or more")));
-        }
-        Ok((limit, offset))
+/// Validates the parameters `limit` and `offset`.
+pub(crate) fn limits(limit: Option<i64>, offset: Option<i64>) -> Result<(i64, i64), Refusal> {
+    let (limit, offset) = (limit.unwrap_or(LIMIT_DEFAULT), offset.unwrap_or(0));
+    if !(1..=LIMIT_MAX).contains(&limit) {
+        return Err(Refusal::invalid("limit", format!("{limit}; expected 1 to {LIMIT_MAX}")));
     }
-
-    /// The start and end of the period, Unix milliseconds.
-    pub(crate) fn period(&self) -> Result<(i64, i64), Refusal> {
-        let from = self
-            .from_date
-            .as_deref()
-            .map_or(Ok(0), |from| date("from_date", from))?;
-        let to = self.to_date.as_deref().map_or(Ok(i64::MAX), |to| date("to_date", to))?;
-        Ok((from, to))
+    if offset < 0 {
+        return Err(Refusal::invalid("offset", format!("{offset}; expected 0 or more")));
     }
+    Ok((limit, offset))
 }
 
 /// `part` as a whole percentage of `all`; 100 if `all` is 0.
@@ -67,10 +57,13 @@ pub(crate) fn of(tx: &mut dyn Transaction, owner: &str, id: &str) -> Result<Valu
     let distribution = rows
         .first()
         .ok_or_else(|| Refusal::NotFound(format!("no distribution {id:?}")))?;
-    // A delivery is being processed exactly while its job runs.
+    // A delivery is being processed exactly while its job runs. If its result could not be recorded, only its job has ended.
     let rows = tx.query(
-        "SELECT destination_name, CASE WHEN jobs.state = 'running' THEN 'processing' ELSE status END, attempts, started_at,
-             completed_at, response_time_ms, response_status, error_message
+        "SELECT destination_name,
+             CASE WHEN jobs.state = 'running' THEN 'processing'
+                 WHEN jobs.state = 'dead' AND status IN ('pending', 'retry') THEN 'failed' ELSE status END,
+             attempts, started_at, completed_at, response_time_ms, response_status,
+             CASE WHEN jobs.state = 'dead' AND status IN ('pending', 'retry') THEN jobs.error ELSE error_message END
          FROM distribution_deliveries LEFT JOIN jobs ON jobs.id = distribution_deliveries.id
          WHERE distribution_id = $1 ORDER BY distribution_deliveries.id",
         &[id.into()],
@@ -122,8 +115,8 @@ pub(crate) fn of(tx: &mut dyn Transaction, owner: &str, id: &str) -> Result<Valu
 ///
 /// # Errors
 /// [`Refusal::NotFound`]
-pub(crate) fn attempts(tx: &mut dyn Transaction, owner: &str, id: &str) -> Result<Value, Refusal> {
-    of(tx, owner, id)?;
+pub(crate) fn attempts(tx: &mut dyn Transaction, caller: &Caller, id: &str) -> Result<Value, Refusal> {
+    caller.need_distribution(tx, id)?;
     let rows = tx.query(
         "SELECT delivery_id, destination_name, attempt_number, distribution_attempts.status, distribution_attempts.started_at,
              distribution_attempts.response_time_ms, response_status_code, response_body, distribution_attempts.error_message
@@ -151,17 +144,22 @@ pub(crate) fn attempts(tx: &mut dyn Transaction, owner: &str, id: &str) -> Resul
 ///
 /// # Errors
 /// [`Refusal::Invalid`]
-pub(crate) fn list(tx: &mut dyn Transaction, owner: &str, filter: &Filter) -> Result<Value, Refusal> {
-    let (limit, offset) = filter.limits()?;
-    let (from, to) = filter.period()?;
+pub(crate) fn list(tx: &mut dyn Transaction, caller: &Caller, filter: &Filter) -> Result<Value, Refusal> {
+    let (limit, offset) = limits(filter.limit, filter.offset)?;
+    let period = period(
+        ("from_date", filter.from_date.as_deref()),
+        ("to_date", filter.to_date.as_deref()),
+    )?;
     if let Some(status) = &filter.status
         && !STATUSES.contains(&status.as_str())
     {
         let issue = format!("{status:?}; expected {}", STATUSES.join(", "));
         return Err(Refusal::invalid("status", issue));
     }
-    let mut conditions = "owner = $1 AND callback_of IS NULL AND created_at >= $2 AND created_at < $3".to_owned();
-    let mut values: Vec<Column> = vec![owner.into(), from.into(), to.into()];
+    let visible = caller.creator.visible("distribution_jobs");
+    let mut conditions =
+        format!("owner = $1 AND callback_of IS NULL AND created_at >= $2 AND created_at < $3 AND {visible}");
+    let mut values: Vec<Column> = vec![(&caller.tenant).into(), period.start.into(), period.end.into()];
     let mut demand = |condition: &str, value: Column| {
         values.push(value);
         conditions.push_str(&format!(" AND {condition} ${}", values.len()));

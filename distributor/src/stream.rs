@@ -15,6 +15,8 @@ use service::{Heartbeat, Shutdown};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use uuid::Uuid;
 
+use crate::caller::Caller;
+use crate::creator::Creator;
 use crate::event::{Event, matches};
 
 /// The feed of all events, for readers that name no subscription.
@@ -52,8 +54,8 @@ pub(crate) fn add(
         "delivery_channels": channels.concat(),
     });
     tx.execute(
-        "INSERT INTO stream_events (id, owner, feed, data_type, happened_at, created_at, routing, payload, data_subject)
-         VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+        "INSERT INTO stream_events (id, owner, feed, data_type, happened_at, created_at, routing, payload, data_subject, creator)
+         VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
         &[
             Uuid::now_v7().to_string().into(),
             owner.into(),
@@ -64,6 +66,7 @@ pub(crate) fn add(
             routing.to_string().into(),
             event.payload.into(),
             event.data_subject.into(),
+            event.creator.into(),
         ],
     )?;
     Ok(())
@@ -255,12 +258,13 @@ impl Streams {
     /// for any text; without any, all are read. None if there are too many readers.
     pub(crate) async fn enter(
         self: &Arc<Self>,
-        owner: &str,
+        caller: &Caller,
         feed: &str,
         kinds: Vec<String>,
         after: Option<i64>,
         now: i64,
     ) -> Result<Option<Reader>, DbError> {
+        let owner = caller.tenant.as_str();
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             return Ok(None);
         };
@@ -286,6 +290,7 @@ impl Streams {
         Ok(Some(Reader {
             streams: Arc::clone(self),
             owner: owner.to_owned(),
+            creator: caller.creator,
             feed: feed.to_owned(),
             kinds,
             at,
@@ -302,6 +307,7 @@ impl Streams {
 pub(crate) struct Reader {
     streams: Arc<Streams>,
     owner: String,
+    creator: Creator,
     feed: String,
     kinds: Vec<String>,
     /// The last number that was looked at.
@@ -353,13 +359,16 @@ impl Reader {
 
     async fn page(&self) -> Result<Vec<NumberedEvent>, DbError> {
         let (owner, feed, at) = (self.owner.clone(), self.feed.clone(), self.at);
+        let visible = self.creator.visible("stream_events");
         let rows = self.streams.db.read(move |tx| {
             tx.query(
-                "SELECT position, data_type, happened_at, routing, payload FROM (
+                &format!(
+                    "SELECT position, data_type, happened_at, routing, payload FROM (
                      SELECT *, sum(length(payload)) OVER (ORDER BY position) - length(payload) AS bytes_before FROM (
-                         SELECT * FROM stream_events WHERE owner = $1 AND feed = $2 AND position > $3
+                         SELECT * FROM stream_events WHERE owner = $1 AND feed = $2 AND position > $3 AND {visible}
                          ORDER BY position LIMIT $4) AS next) AS page
-                 WHERE bytes_before < $5 ORDER BY position",
+                 WHERE bytes_before < $5 ORDER BY position"
+                ),
                 &[
                     (&owner).into(),
                     (&feed).into(),

@@ -13,6 +13,7 @@ use serde_json::value::RawValue;
 use crate::audience::{Audience, Routing};
 use crate::audit;
 use crate::batch_progress::Place;
+use crate::caller::Caller;
 use crate::channels::{Channels, Configuration, Protocol};
 use crate::distribution::{EXPIRES_AFTER_MS, NewDistribution, PriorityName, RETRIES, Receiver, refresh, unregistered};
 use crate::event::Event;
@@ -171,9 +172,10 @@ impl Submission {
         hash: &str,
         tx: &mut dyn Transaction,
         vault: &Vault,
-        owner: &str,
+        caller: &Caller,
         now: i64,
     ) -> Result<Receipt, Refusal> {
+        let owner = caller.tenant.as_str();
         let key = self.options.idempotency_key.as_deref();
         if let Some(key) = key
             && let Some(earlier) = find_by_key(tx, owner, key, hash)?
@@ -181,7 +183,7 @@ impl Submission {
             return Ok(earlier);
         }
         let audience = Audience::of(tx, vault, owner, self.is_published(), now)?;
-        let accepted = self.store(&audience, key.map(|key| (key, hash)), None, tx, vault, now)?;
+        let accepted = self.store((caller, &audience), key.map(|key| (key, hash)), None, tx, vault, now)?;
         if accepted.destinations == 0 {
             refresh(tx, vault, &accepted.id, now)?;
         }
@@ -191,7 +193,7 @@ impl Submission {
     /// Stores the distribution. `key` is the idempotency key with the hash.
     pub(crate) fn store(
         &self,
-        audience: &Audience,
+        (caller, audience): (&Caller, &Audience),
         key: Option<(&str, &str)>,
         batch: Option<Place<'_>>,
         tx: &mut dyn Transaction,
@@ -204,6 +206,8 @@ impl Submission {
             at: now,
             payload: self.payload.get(),
             data_subject: self.metadata.data_subject.as_deref(),
+            creator: caller.creator,
+            chain: &caller.chain,
         };
         let heard = if self.is_published() {
             audience.hear(&event, tx, vault, now)?
@@ -228,6 +232,8 @@ impl Submission {
             key,
             batch,
             data_subject: event.data_subject,
+            creator: event.creator,
+            chain: Some(event.chain),
             ..NewDistribution::new(
                 owner,
                 event.kind,

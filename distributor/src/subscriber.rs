@@ -4,6 +4,7 @@ use jobs::db::Row;
 use jobs::{DbError, Transaction};
 use requests::stored::json;
 
+use crate::creator::Creator;
 use crate::destination::DestinationStatus;
 use crate::event::{Event, matches};
 
@@ -13,6 +14,7 @@ pub(crate) struct Subscriber {
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) status: DestinationStatus,
+    pub(crate) creator: Creator,
     /// The destination gets no earlier events.
     pub(crate) created_at: i64,
     /// Names of events, in which `*` stands for any text.
@@ -22,6 +24,7 @@ pub(crate) struct Subscriber {
 impl Subscriber {
     pub(crate) fn wants(&self, event: &Event<'_>) -> bool {
         self.status != DestinationStatus::Deprecated
+            && self.creator.sees(event.creator)
             && self.created_at <= event.at
             && self.events.iter().any(|pattern| matches(pattern, event.kind))
     }
@@ -30,7 +33,7 @@ impl Subscriber {
 /// All destinations of `owner`.
 pub(crate) fn destinations(tx: &mut dyn Transaction, owner: &str) -> Result<Vec<Subscriber>, DbError> {
     let rows = tx.query(
-        "SELECT id, name, status, created_at, events FROM destinations WHERE owner = $1 ORDER BY name",
+        "SELECT id, name, status, created_at, events, creator FROM destinations WHERE owner = $1 ORDER BY name",
         &[owner.into()],
     )?;
     let subscriber = |row: &Row| {
@@ -40,6 +43,7 @@ pub(crate) fn destinations(tx: &mut dyn Transaction, owner: &str) -> Result<Vec<
             status: json(&format!("\"{}\"", row.get::<String>(2)?))?,
             created_at: row.get(3)?,
             events: json(&row.get::<String>(4)?)?,
+            creator: Creator::read(row, 5)?,
         })
     };
     rows.iter().map(subscriber).collect()

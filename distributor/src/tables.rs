@@ -3,7 +3,7 @@
 use jobs::db::Migrations;
 
 /// All migrations. A released migration never changes.
-pub(crate) const TABLES: Migrations = Migrations(&[jobs::queue::TABLES, FIRST, SECOND, THIRD, FOURTH]);
+pub(crate) const TABLES: Migrations = Migrations(&[jobs::queue::TABLES, FIRST, SECOND, THIRD, FOURTH, FIFTH]);
 
 /// - `destinations`: receivers. `configuration` and the secrets are sealed by the vault.
 /// - `distribution_jobs`: what was submitted. `owner` is the tenant that may see it, `tenant_id` what the caller wrote.
@@ -191,4 +191,25 @@ const FOURTH: &str = "
     ALTER TABLE report_subscriptions ADD COLUMN follows_orders BIGINT NOT NULL DEFAULT 0;
     ALTER TABLE report_subscriptions ADD COLUMN triggered_at BIGINT NOT NULL DEFAULT 0;
     ALTER TABLE report_subscriptions ADD COLUMN created_at BIGINT NOT NULL DEFAULT 0;
+";
+
+/// - `creator`: `customer` or `staff`; null in older rows. That of a delivery is its receiver's.
+/// - `chain`: the webhooks and workflows that led to it. That of a subscription is its last triggering event's.
+/// - `warnings`: a JSON list of what went wrong when a filter or template was evaluated; `warned_at`: when that last happened.
+const FIFTH: &str = "
+    ALTER TABLE destinations ADD COLUMN creator TEXT;
+    ALTER TABLE report_subscriptions ADD COLUMN creator TEXT;
+    ALTER TABLE distribution_rules ADD COLUMN creator TEXT;
+    ALTER TABLE distribution_jobs ADD COLUMN creator TEXT;
+    ALTER TABLE distribution_deliveries ADD COLUMN creator TEXT;
+    ALTER TABLE distribution_batches ADD COLUMN creator TEXT;
+    ALTER TABLE stream_events ADD COLUMN creator TEXT;
+    ALTER TABLE audit_log ADD COLUMN creator TEXT;
+    ALTER TABLE distribution_jobs ADD COLUMN chain TEXT;
+    ALTER TABLE distribution_batches ADD COLUMN chain TEXT;
+    ALTER TABLE report_subscriptions ADD COLUMN chain TEXT;
+    ALTER TABLE report_subscriptions ADD COLUMN warnings TEXT;
+    ALTER TABLE report_subscriptions ADD COLUMN warned_at BIGINT;
+    ALTER TABLE distribution_rules ADD COLUMN warnings TEXT;
+    ALTER TABLE distribution_rules ADD COLUMN warned_at BIGINT;
 ";

@@ -5,13 +5,15 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use requests::checks::{date, show_time};
+use requests::checks::{period, show_time};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use service::auth::Principal;
 use service::http::{ApiError, Json, Path, Query, detached};
 
 use super::{Answer, App};
+use crate::audit;
+use crate::caller::Caller;
 use crate::channels::Protocol;
 use crate::destination::{self, Destination, DestinationStatus, Registration};
 use crate::distribution::{self, NewDistribution, PriorityName, Receiver};
@@ -36,6 +38,7 @@ fn shown(destination: &Destination) -> Value {
         "last_used": destination.last_used.map(show_time),
         "usage_count": destination.usage_count,
         "tags": destination.tags,
+        "creator": destination.creator,
     })
 }
 
@@ -62,20 +65,21 @@ fn with_secret(destination: &Destination) -> Value {
 
 pub(super) async fn register(
     State(app): State<Arc<App>>,
-    principal: Principal,
+    caller: Caller,
     Json(registration): Json<Registration>,
 ) -> Result<Response, ApiError> {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    let destination = registration.into_destination(&app.channels, &vault, now)?;
+    let destination = registration.into_destination(caller.creator, &app.channels, &vault, now)?;
     let answer = with_secret(&destination);
     detached(async move {
         app.store
             .write(move |tx| {
-                destination.store("register", tx, &vault, &principal.tenant, now)?;
-                quota::check(tx, "destinations", &principal.tenant)
+                destination.store("register", tx, &vault, &caller.tenant, now)?;
+                quota::check(tx, "destinations", &caller.tenant)
             })
             .await?;
-        app.look_for_subscribers().await
+        app.look_for_subscribers().await;
+        Ok(())
     })
     .await?;
     Ok((StatusCode::CREATED, Json(answer)).into_response())
@@ -84,6 +88,7 @@ pub(super) async fn register(
 pub(super) async fn update(
     State(app): State<Arc<App>>,
     principal: Principal,
+    caller: Caller,
     Path(id): Path<String>,
     Json(change): Json<Registration>,
 ) -> Answer {
@@ -92,28 +97,28 @@ pub(super) async fn update(
         let changed = app
             .store
             .write(move |tx| {
-                let old = destination::owned(tx, &vault, &principal.tenant, &id)?;
+                let old = destination::owned(tx, &vault, &caller, &id)?;
                 if !principal.is_open() {
                     change.check_move(&old.configuration)?;
                 }
-                let changed = change.clone().applied_to(old, &channels, now)?;
-                changed.store("update", tx, &vault, &principal.tenant, now)?;
+                let changed = change.clone().applied_to(old, caller.creator, &channels, now)?;
+                changed.store("update", tx, &vault, &caller.tenant, now)?;
                 jobs::queue::resume(tx, &changed.id, now)?;
                 Ok(shown(&changed))
             })
             .await?;
-        app.look_for_subscribers().await?;
+        app.look_for_subscribers().await;
         Ok(changed)
     })
     .await?;
     Ok(Json(changed))
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal, Query(query): Query<ListQuery>) -> Answer {
+pub(super) async fn list(State(app): State<Arc<App>>, caller: Caller, Query(query): Query<ListQuery>) -> Answer {
     let vault = Arc::clone(&app.vault);
     let all = app
         .store
-        .read(move |tx| Ok(destination::all(tx, &vault, &principal.tenant)?))
+        .read(move |tx| Ok(destination::all(tx, &vault, &caller)?))
         .await?;
     let ListQuery { status, protocol } = query;
     let fits = |destination: &&Destination| {
@@ -128,7 +133,7 @@ pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal, Quer
     })))
 }
 
-pub(super) async fn rotate_secret(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn rotate_secret(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let secret = vault
         .new_webhook_secret()
@@ -136,8 +141,8 @@ pub(super) async fn rotate_secret(State(app): State<Arc<App>>, principal: Princi
     let rotated = app
         .store
         .write(move |tx| {
-            let destination = destination::owned(tx, &vault, &principal.tenant, &id)?.rotated(secret.clone(), now);
-            destination.store("rotate_secret", tx, &vault, &principal.tenant, now)?;
+            let destination = destination::owned(tx, &vault, &caller, &id)?.rotated(secret.clone(), now);
+            destination.store("rotate_secret", tx, &vault, &caller.tenant, now)?;
             Ok(with_secret(&destination))
         })
         .await?;
@@ -154,39 +159,57 @@ pub(super) struct Period {
 /// Retries the deliveries that failed in a period, such as an outage of the receiver.
 pub(super) async fn replay(
     State(app): State<Arc<App>>,
-    principal: Principal,
+    caller: Caller,
     Path(id): Path<String>,
-    Json(period): Json<Period>,
+    Json(failed): Json<Period>,
 ) -> Answer {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    let date = |field: &str, text: &str| date(field, text).map_err(ApiError::from);
-    let to = period.to.map_or(Ok(i64::MAX), |to| date("to", &to))?;
-    let between = date("from", &period.from)?..to;
+    let between = period(("from", Some(&failed.from)), ("to", failed.to.as_deref()))?;
     let replayed = app
         .store
         .write(move |tx| {
-            destination::owned(tx, &vault, &principal.tenant, &id)?;
-            distribution::replay_to(tx, &vault, &id, between.clone(), now)
+            let destination = destination::owned(tx, &vault, &caller, &id)?;
+            let replayed = distribution::replay_to(tx, &vault, &id, between.clone(), now)?;
+            // Only staff see the entries about the single distributions.
+            if replayed > 0 && caller.creator.is_customer() {
+                let (resource, details) = (("destination", id.as_str()), json!({ "replayed": replayed }));
+                audit::note_as(
+                    destination.creator,
+                    tx,
+                    &caller.tenant,
+                    "replay",
+                    resource,
+                    &details,
+                    now,
+                )?;
+            }
+            Ok(replayed)
         })
         .await?;
     Ok(Json(json!({ "replayed": replayed })))
 }
 
 /// Sends a distribution of the type `test` to this destination alone.
-pub(super) async fn test(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn test(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
     app.need_room()?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let sent = app
         .store
         .write(move |tx| {
-            let destination = destination::owned(tx, &vault, &principal.tenant, &id)?;
+            let destination = destination::owned(tx, &vault, &caller, &id)?;
             let payload = r#"{"message":"This is a test."}"#;
             let distribution = NewDistribution {
                 priority: PriorityName::High,
                 max_retries: Some(0),
-                ..NewDistribution::new(&principal.tenant, "test", payload, now)
+                creator: caller.creator,
+                chain: Some(&caller.chain),
+                ..NewDistribution::new(&caller.tenant, "test", payload, now)
             };
-            Ok(distribution.store(tx, &[Receiver::registered(&destination.id, &destination.name)], now)?)
+            let receiver = Receiver {
+                creator: destination.creator,
+                ..Receiver::registered(&destination.id, &destination.name)
+            };
+            Ok(distribution.store(tx, &[receiver], now)?)
         })
         .await?;
     Ok(Json(

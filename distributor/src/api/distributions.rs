@@ -13,19 +13,22 @@ use service::http::{ApiError, Json, Path, Query, detached};
 use uuid::Uuid;
 
 use super::{Answer, App};
-use crate::audit;
+use crate::audit::{self, AuditQuery};
 use crate::batch::Batch;
 use crate::batch_progress;
+use crate::caller::Caller;
 use crate::distribution;
 use crate::privacy::{self, Person};
 use crate::rules::{self, Rule};
 use crate::stats::{self, Period};
 use crate::status::{self, Filter};
 use crate::submission::{Receipt, Submission};
+use crate::unassigned::{self, Unassigned};
 
 pub(super) async fn submit(
     State(app): State<Arc<App>>,
     principal: Principal,
+    caller: Caller,
     headers: HeaderMap,
     Json(mut submission): Json<Submission>,
 ) -> Result<Response, ApiError> {
@@ -36,11 +39,11 @@ pub(super) async fn submit(
     key.get_or_insert_with(|| Uuid::now_v7().to_string());
     submission.check(&app.channels)?;
     check_tenant_id(&principal, &submission)?;
-    let (vault, now, owner) = (Arc::clone(&app.vault), app.clock.now(), principal.tenant.clone());
+    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let hash = submission.hash();
     let accepted = app
         .store
-        .write(move |tx| submission.submit(&hash, tx, &vault, &owner, now))
+        .write(move |tx| submission.submit(&hash, tx, &vault, &caller, now))
         .await?;
     Ok(answer(&accepted))
 }
@@ -78,6 +81,7 @@ fn answer(accepted: &Receipt) -> Response {
 pub(super) async fn submit_batch(
     State(app): State<Arc<App>>,
     principal: Principal,
+    caller: Caller,
     headers: HeaderMap,
     Json(mut batch): Json<Batch>,
 ) -> Result<Response, ApiError> {
@@ -87,11 +91,11 @@ pub(super) async fn submit_batch(
     for submission in &batch.distributions {
         check_tenant_id(&principal, submission)?;
     }
-    let (vault, now, owner) = (Arc::clone(&app.vault), app.clock.now(), principal.tenant.clone());
+    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let (id, hash) = (Uuid::now_v7().to_string(), batch.hash());
     let accepted = app
         .store
-        .write(move |tx| batch.submit(&id, &hash, tx, &vault, &owner, now))
+        .write(move |tx| batch.submit(&id, &hash, tx, &vault, &caller, now))
         .await?;
     let body = json!({
         "batch_id": accepted.id,
@@ -104,55 +108,61 @@ pub(super) async fn submit_batch(
     Ok((accepted_status(accepted.is_new), Json(body)).into_response())
 }
 
-pub(super) async fn batch_status(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn batch_status(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
     app.store
-        .read(move |tx| batch_progress::status(tx, &principal.tenant, &id))
+        .read(move |tx| {
+            caller.need_batch(tx, &id)?;
+            batch_progress::status(tx, &caller.tenant, &id)
+        })
         .await
         .map(Json)
 }
 
-pub(super) async fn status(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn status(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
     app.store
-        .read(move |tx| status::of(tx, &principal.tenant, &id))
+        .read(move |tx| {
+            caller.need_distribution(tx, &id)?;
+            status::of(tx, &caller.tenant, &id)
+        })
         .await
         .map(Json)
 }
 
-pub(super) async fn attempts(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn attempts(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
     app.store
-        .read(move |tx| status::attempts(tx, &principal.tenant, &id))
+        .read(move |tx| status::attempts(tx, &caller, &id))
         .await
         .map(Json)
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal, Query(filter): Query<Filter>) -> Answer {
+pub(super) async fn list(State(app): State<Arc<App>>, caller: Caller, Query(filter): Query<Filter>) -> Answer {
     app.store
-        .read(move |tx| status::list(tx, &principal.tenant, &filter))
+        .read(move |tx| status::list(tx, &caller, &filter))
         .await
         .map(Json)
 }
 
-pub(super) async fn audit(State(app): State<Arc<App>>, principal: Principal, Query(filter): Query<Filter>) -> Answer {
+pub(super) async fn audit(State(app): State<Arc<App>>, caller: Caller, Query(filter): Query<AuditQuery>) -> Answer {
     app.store
-        .read(move |tx| audit::list(tx, &principal.tenant, &filter))
+        .read(move |tx| audit::list(tx, &caller, &filter))
         .await
         .map(Json)
 }
 
-pub(super) async fn cancel(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn cancel(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let cancelled = app
         .store
-        .write(move |tx| distribution::cancel(tx, &vault, &principal.tenant, &id, now))
+        .write(move |tx| distribution::cancel(tx, &vault, &caller.tenant, &id, now))
         .await?;
     Ok(Json(json!({ "cancelled": cancelled })))
 }
 
-pub(super) async fn replay(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn replay(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let replayed = app
         .store
-        .write(move |tx| distribution::replay(tx, &vault, &principal.tenant, &id, now))
+        .write(move |tx| distribution::replay(tx, &vault, &caller.tenant, &id, now))
         .await?;
     Ok(Json(json!({ "replayed": replayed })))
 }
@@ -160,61 +170,69 @@ pub(super) async fn replay(State(app): State<Arc<App>>, principal: Principal, Pa
 /// Adds a rule.
 pub(super) async fn add_rule(
     State(app): State<Arc<App>>,
-    principal: Principal,
+    caller: Caller,
     Json(rule): Json<Rule>,
 ) -> Result<(StatusCode, Json<Rule>), ApiError> {
-    Ok((StatusCode::CREATED, store_rule(app, principal, rule, true).await?))
+    Ok((StatusCode::CREATED, store_rule(app, caller, rule, true).await?))
 }
 
 /// Changes the rule with this name.
 pub(super) async fn change_rule(
     State(app): State<Arc<App>>,
-    principal: Principal,
+    caller: Caller,
     Json(rule): Json<Rule>,
 ) -> Result<Json<Rule>, ApiError> {
-    store_rule(app, principal, rule, false).await
+    store_rule(app, caller, rule, false).await
 }
 
-async fn store_rule(app: Arc<App>, principal: Principal, rule: Rule, is_new: bool) -> Result<Json<Rule>, ApiError> {
+async fn store_rule(app: Arc<App>, caller: Caller, rule: Rule, is_new: bool) -> Result<Json<Rule>, ApiError> {
     let (now, stored) = (app.clock.now(), rule.clone());
     detached(async move {
         app.store
-            .write(move |tx| stored.store(is_new, tx, &principal.tenant, now))
+            .write(move |tx| stored.store(is_new, tx, &caller, now))
             .await?;
-        app.look_for_subscribers().await
+        app.look_for_subscribers().await;
+        Ok(())
     })
     .await?;
     Ok(Json(rule))
 }
 
-pub(super) async fn list_rules(State(app): State<Arc<App>>, principal: Principal) -> Answer {
-    let rules = app.store.read(move |tx| Ok(rules::all(tx, &principal.tenant)?)).await?;
+pub(super) async fn list_rules(State(app): State<Arc<App>>, caller: Caller) -> Answer {
+    let rules = app.store.read(move |tx| Ok(rules::all(tx, &caller)?)).await?;
     Ok(Json(json!({ "rules": rules })))
 }
 
-pub(super) async fn stats(State(app): State<Arc<App>>, principal: Principal, Query(period): Query<Period>) -> Answer {
+pub(super) async fn stats(State(app): State<Arc<App>>, caller: Caller, Query(period): Query<Period>) -> Answer {
     let now = app.clock.now();
     app.store
-        .read(move |tx| stats::of(tx, &principal.tenant, period, now))
+        .read(move |tx| stats::of(tx, &caller, period, now))
+        .await
+        .map(Json)
+}
+
+pub(super) async fn without_creator(State(app): State<Arc<App>>, caller: Caller) -> Result<Json<Unassigned>, ApiError> {
+    app.store
+        .read(move |tx| Ok(unassigned::list(tx, &caller.tenant)?))
         .await
         .map(Json)
 }
 
 /// Exports the data stored about a person.
-pub(super) async fn export(State(app): State<Arc<App>>, principal: Principal, Json(person): Json<Person>) -> Answer {
+pub(super) async fn export(State(app): State<Arc<App>>, caller: Caller, Json(person): Json<Person>) -> Answer {
     app.store
-        .read(move |tx| privacy::export(tx, &principal.tenant, &person))
+        .read(move |tx| privacy::export(tx, &caller.tenant, &person))
         .await
         .map(Json)
 }
 
 /// Deletes what is stored about a person.
-pub(super) async fn erase(State(app): State<Arc<App>>, principal: Principal, Json(person): Json<Person>) -> Answer {
+pub(super) async fn erase(State(app): State<Arc<App>>, caller: Caller, Json(person): Json<Person>) -> Answer {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let erased = detached(async move {
         let mut erased = 0;
         loop {
-            let (vault, owner, person) = (Arc::clone(&vault), principal.tenant.clone(), person.clone());
+            let (vault, owner, person) = (Arc::clone(&vault), caller.tenant.clone(), person.clone());
             let some = app
                 .store
                 .write(move |tx| privacy::erase(tx, &vault, &owner, &person, now))

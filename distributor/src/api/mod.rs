@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use axum::middleware::from_fn_with_state;
 use jobs::Clock;
-use requests::{Refusal, Store};
+use requests::Store;
 use service::Tasks;
 use service::auth::Right;
 use service::http::{ApiError, Json, Routes, rendered};
@@ -57,6 +57,11 @@ pub(crate) fn routes(metrics: Metrics) -> Routes<Arc<App>> {
         .post("/distribution/rules", Right::Operate, distributions::add_rule)
         .put("/distribution/rules", Right::Operate, distributions::change_rule)
         .get("/distribution/stats", Right::ReadOwn, distributions::stats)
+        .get(
+            "/distribution/without-creator",
+            Right::View,
+            distributions::without_creator,
+        )
         .post("/distribution/export", Right::Admin, distributions::export)
         .post("/distribution/erase", Right::Admin, distributions::erase)
         .get("/distribution/{id}/status", Right::ReadOwn, distributions::status)
@@ -111,10 +116,11 @@ impl App {
     }
 
     /// After a change of subscribers: starts or stops following the orders.
-    async fn look_for_subscribers(&self) -> Result<(), ApiError> {
-        self.interest
-            .look()
-            .await
-            .map_err(|error| ApiError::from(Refusal::from(error)))
+    ///
+    /// A failure must not fail the request, whose change is committed. The sweeper looks again, and the events wait in the KV.
+    async fn look_for_subscribers(&self) {
+        if let Err(error) = self.interest.look().await {
+            tracing::warn!(%error, "order events may be late: the subscribers cannot be read");
+        }
     }
 }

@@ -8,11 +8,11 @@ use http::StatusCode;
 use jobs::DbError;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::auth::Principal;
 use service::http::{ApiError, Json, Path, detached};
 use uuid::Uuid;
 
 use super::{Answer, App};
+use crate::caller::Caller;
 use crate::reporting::{self, DAY_MS, ReportType, Subscription, month_or_day};
 
 /// The body of `POST /reporting/deliver`.
@@ -26,18 +26,18 @@ pub(super) struct Demand {
 
 pub(super) async fn subscribe(
     State(app): State<Arc<App>>,
-    principal: Principal,
+    caller: Caller,
     Json(subscription): Json<Subscription>,
 ) -> Result<Response, ApiError> {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    subscription.check(&app.channels, now)?;
-    let answer = subscription.clone();
+    subscription.check(now)?;
+    let (answer, channels) = (subscription.clone(), app.channels.clone());
     let is_new = detached(async move {
         let is_new = app
             .store
-            .write(move |tx| subscription.store(tx, &vault, &principal.tenant, now))
+            .write(move |tx| subscription.store(tx, &vault, &channels, &caller, now))
             .await?;
-        app.look_for_subscribers().await?;
+        app.look_for_subscribers().await;
         Ok(is_new)
     })
     .await?;
@@ -47,12 +47,12 @@ pub(super) async fn subscribe(
 
 pub(super) async fn subscriptions(
     State(app): State<Arc<App>>,
-    principal: Principal,
+    caller: Caller,
     Path(subscriber): Path<String>,
 ) -> Result<Json<Vec<Subscription>>, ApiError> {
     let vault = Arc::clone(&app.vault);
     app.store
-        .read(move |tx| Ok(reporting::of_subscriber(tx, &vault, &principal.tenant, &subscriber)?))
+        .read(move |tx| Ok(reporting::of_subscriber(tx, &vault, &caller, &subscriber)?))
         .await
         .map(Json)
 }
@@ -60,14 +60,15 @@ pub(super) async fn subscriptions(
 /// Makes a report now.
 pub(super) async fn deliver(
     State(app): State<Arc<App>>,
-    principal: Principal,
+    caller: Caller,
     Json(demand): Json<Demand>,
 ) -> Result<Response, ApiError> {
     app.need_room()?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
+    let chain = caller.chain.clone();
     let subscription = app
         .store
-        .read(move |tx| reporting::named(tx, &vault, &principal.tenant, &demand.subscription_id))
+        .read(move |tx| reporting::named(tx, &vault, &caller, &demand.subscription_id))
         .await?;
     let period = match &demand.report_period {
         Some(period) => month_or_day(period)?,
@@ -78,7 +79,7 @@ pub(super) async fn deliver(
     let (vault, key) = (Arc::clone(&app.vault), Uuid::now_v7().to_string());
     let answer = app.store
         .write(move |tx| {
-            let id = subscription.send(&key, kind, &report, tx, &vault, now)?;
+            let id = subscription.send(&key, (kind, &report), &chain, tx, &vault, now)?;
             let deliveries = tx.query(
                 "SELECT id FROM distribution_deliveries WHERE distribution_id = $1 ORDER BY id",
                 &[(&id).into()],
@@ -90,13 +91,9 @@ pub(super) async fn deliver(
     Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
 }
 
-pub(super) async fn delivery_status(
-    State(app): State<Arc<App>>,
-    principal: Principal,
-    Path(id): Path<String>,
-) -> Answer {
+pub(super) async fn delivery_status(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
     app.store
-        .read(move |tx| reporting::delivery_status(tx, &principal.tenant, &id))
+        .read(move |tx| reporting::delivery_status(tx, &caller, &id))
         .await
         .map(Json::<Value>)
 }

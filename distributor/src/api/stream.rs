@@ -15,7 +15,6 @@ use jobs::Clock;
 use requests::Refusal;
 use ring::digest;
 use serde::Deserialize;
-use service::auth::Principal;
 use service::http::{ApiError, Query, Socket, Upgrade, event_stream};
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
@@ -23,6 +22,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::App;
+use crate::caller::Caller;
 use crate::reporting;
 use crate::stream::{EVERYTHING, NumberedEvent, Reader};
 
@@ -48,12 +48,12 @@ pub(super) struct Selection {
 
 pub(super) async fn stream(
     State(app): State<Arc<App>>,
-    principal: Principal,
+    caller: Caller,
     Query(selection): Query<Selection>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let upgrade = wanted_upgrade(&headers)?;
-    let reader = enter(&app, &principal.tenant, selection, &headers).await?;
+    let reader = enter(&app, &caller, selection, &headers).await?;
     let clock = app.clock.clone();
     Ok(match upgrade {
         None => events(reader, clock),
@@ -71,7 +71,7 @@ pub(super) async fn stream(
     })
 }
 
-async fn enter(app: &App, owner: &str, selection: Selection, headers: &HeaderMap) -> Result<Reader, ApiError> {
+async fn enter(app: &App, caller: &Caller, selection: Selection, headers: &HeaderMap) -> Result<Reader, ApiError> {
     // A client that reconnects repeats its URL, so the header is newer than the query.
     let last = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
     let after = last.or(selection.after.as_deref()).filter(|id| !id.is_empty());
@@ -88,9 +88,9 @@ async fn enter(app: &App, owner: &str, selection: Selection, headers: &HeaderMap
     let feed = match selection.subscription_id {
         None => EVERYTHING.to_owned(),
         Some(name) => {
-            let (owner, vault) = (owner.to_owned(), Arc::clone(&app.vault));
+            let (caller, vault) = (caller.clone(), Arc::clone(&app.vault));
             app.store
-                .read(move |tx| reporting::named(tx, &vault, &owner, &name)?.feed())
+                .read(move |tx| reporting::named(tx, &vault, &caller, &name)?.feed())
                 .await?
         }
     };
@@ -98,11 +98,17 @@ async fn enter(app: &App, owner: &str, selection: Selection, headers: &HeaderMap
     let kinds = kinds.split(',').map(str::trim).filter(|kind| !kind.is_empty());
     let entered = app
         .streams
-        .enter(owner, &feed, kinds.map(str::to_owned).collect(), after, app.clock.now())
+        .enter(
+            caller,
+            &feed,
+            kinds.map(str::to_owned).collect(),
+            after,
+            app.clock.now(),
+        )
         .await
         .map_err(|error| ApiError::from(Refusal::from(error)))?;
     if feed == EVERYTHING {
-        app.look_for_subscribers().await?;
+        app.look_for_subscribers().await;
     }
     entered.ok_or_else(|| ApiError::unavailable("too many clients read streams already").retry_after_sec(10))
 }

@@ -19,6 +19,7 @@ use outbound::{Outbound, Reply, SendError};
 pub(crate) use self::amqp::Broker;
 pub(crate) use self::configuration::{Access, Configuration, Format, Protocol};
 pub(crate) use self::mail::Mailer;
+use crate::creator::Creator;
 
 /// How long a receiver may take.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -63,6 +64,11 @@ pub(crate) struct Channels {
 }
 
 impl Channels {
+    /// The clients for the receivers of this creator.
+    pub(crate) fn for_creator(&self, _creator: Creator) -> Self {
+        self.clone()
+    }
+
     /// Checks the address and the login of a receiver without using them. Returns what is wrong.
     pub(crate) fn check(&self, configuration: &Configuration) -> Result<(), String> {
         let endpoint = configuration.endpoint.as_str();

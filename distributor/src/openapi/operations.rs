@@ -44,6 +44,9 @@ pub(super) fn paths() -> Value {
                 .json(200, "Changed", named("Rule"))
                 .done(&[404, 413, 415]),
         },
+        "/api/v1/distribution/without-creator": {"get": Operation::new("listWithoutCreator", "destinations", "What was stored without a creator")
+            .json(200, "The rows of the key's tenant; for the tenant `default` those of all tenants", named("WithoutCreator"))
+            .done(&[])},
         "/api/v1/distribution/export": {"post": Operation::new("exportPerson", "people", "Hand over what is stored about a person")
             .takes(named("Person"))
             .json(200, "A part of it, oldest first. If `next` is no null, there is more", named("Export"))
@@ -88,7 +91,7 @@ pub(super) fn paths() -> Value {
             .takes(named("Subscription"))
             .json(201, "Subscribed", named("Subscription"))
             .json(200, "Changed", named("Subscription"))
-            .done(&[413, 415])},
+            .done(&[409, 413, 415])},
         "/api/v1/reporting/subscriptions/{subscriber_id}": {"get": Operation::new("listSubscriptions", "reports", "The subscriptions of a subscriber")
             .with(json!({"name": "subscriber_id", "in": "path", "required": true, "schema": {"type": "string", "minLength": 1}, "example": "ops"}))
             .json(200, "The subscriptions", json!({"type": "array", "items": named("Subscription")}))
@@ -234,9 +237,10 @@ fn query(name: &str, schema: Value) -> Value {
     parameter
 }
 
-/// A day, or a time.
+/// A day, or a time with its zone.
 pub(super) fn date() -> Value {
-    json!({"type": "string", "examples": ["2026-12-01", "2026-12-01T09:30:00Z"],
+    json!({"type": "string", "description": "A day in UTC, or a time with its zone. A day as the end of a period includes that day",
+        "examples": ["2026-12-01", "2026-12-01T09:30:00Z"],
         "pattern": r"^[2-9][0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])(T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z)?$"})
 }
 

@@ -62,6 +62,7 @@ pub(super) fn all() -> Value {
             "distributions": list_of(object(json!({"distribution_id": text(), "data_type": text(), "submitted_at": text(), "payload": {}}))),
             "next": text_or_null(),
         })),
+        "WithoutCreator": without_creator(),
         "Error": error(),
     })
 }
@@ -115,6 +116,16 @@ fn headers() -> Value {
 
 fn protocol() -> Value {
     json!({"type": "string", "enum": Protocol::ALL.map(Protocol::name)})
+}
+
+fn creator() -> Value {
+    json!({"enum": ["customer", "staff", "unknown", null],
+        "description": "Customers see and receive only what is not the staff's. Staff may assign it; `unknown` changes nothing"})
+}
+
+fn without_creator() -> Value {
+    let rows = list_of(object(json!({"tenant": text(), "id": text(), "name": text()})));
+    object(json!({"destinations": rows, "subscriptions": rows, "rules": rows}))
 }
 
 fn method() -> Value {
@@ -326,6 +337,7 @@ fn destination() -> Value {
         "transform_config": or_null(json!({"type": "object", "properties": {"field_mapping": mapping}})),
         "health_check": or_null(check),
         "tags": texts(),
+        "creator": creator(),
         "status": {"enum": ["active", "inactive", "maintenance", "deprecated", null], "description": "A new one is `active`"},
     }})
 }
@@ -342,6 +354,7 @@ fn shown_destination() -> Value {
         "last_used": text_or_null(),
         "usage_count": number(),
         "tags": list_of(text()),
+        "creator": creator(),
     }))
 }
 
@@ -374,6 +387,7 @@ fn subscription() -> Value {
         "report_types": {"type": "array", "minItems": 1, "items": {"enum": ReportType::ALL.map(ReportType::name)}},
         "delivery_preferences": preferences,
         "filters": filters(),
+        "creator": creator(),
         "status": {"enum": ["active", "paused"], "default": "active"},
     }, "examples": [{
         "subscription_id": "daily", "subscriber_id": "ops", "report_types": ["PERFORMANCE_REPORT"], "delivery_preferences": {

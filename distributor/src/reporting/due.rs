@@ -8,12 +8,14 @@ use std::ops::Range;
 use jobs::queue::{self, NewJob, Outcome, SettleError, Settled, settle};
 use jobs::{DbError, Job, Priority, Transaction};
 use requests::Refusal;
+use requests::chain::Chain;
 use serde_json::Value;
 
 use super::report::{DAY_MS, ReportType, Source};
 use super::stored::StoredSubscription;
 use super::subscription::{Subscription, SubscriptionType};
 use super::{find, report};
+use crate::stored_chain;
 use crate::vault::Vault;
 
 /// The kind of these jobs. Their body is the subscription's own id.
@@ -67,10 +69,10 @@ pub(super) fn first(subscription: &Subscription, now: i64) -> Result<Option<i64>
 }
 
 /// Records a triggering event. The report follows shortly, or when the pause since the last one ends.
-pub(super) fn trigger(id: &str, tx: &mut dyn Transaction, now: i64) -> Result<(), DbError> {
+pub(super) fn trigger(id: &str, chain: &Chain, tx: &mut dyn Transaction, now: i64) -> Result<(), DbError> {
     tx.execute(
-        "UPDATE report_subscriptions SET triggered_at = $2 WHERE id = $1",
-        &[id.into(), now.into()],
+        "UPDATE report_subscriptions SET triggered_at = $2, chain = $3 WHERE id = $1",
+        &[id.into(), now.into(), stored_chain::column(chain)],
     )?;
     queue::enqueue_new(tx, &job(id, now + TRIGGER_DELAY_MS))?;
     Ok(())
@@ -101,7 +103,9 @@ impl StoredSubscription {
             return Err(Refusal::invalid("report_type", issue));
         }
         let filter = self.subscription.filter()?;
-        let reports = source.reports(&[kind], &self.owner, &filter, period).await;
+        let reports = source
+            .reports(&[kind], &self.owner, self.creator, &filter, period)
+            .await;
         let reports = reports.map_err(|error| Refusal::Db(DbError::Unavailable(error.to_string())))?;
         Ok(reports.into_iter().map(|(_, report)| report).next().unwrap_or_default())
     }
@@ -119,7 +123,10 @@ impl StoredSubscription {
             Err(error) => return self.waits(&error),
         };
         let kinds = self.subscription.own_reports();
-        match source.reports(&kinds, &self.owner, &filter, period.clone()).await {
+        match source
+            .reports(&kinds, &self.owner, self.creator, &filter, period.clone())
+            .await
+        {
             Ok(reports) => DueReports::Made(Box::new(self), reports, period.end),
             Err(error) => self.waits(&error),
         }
@@ -178,7 +185,7 @@ pub(crate) fn record(
     for (kind, content) in worth_sending {
         let key = format!("{}-{now}-{}", job.id, kind.name());
         stored
-            .send(&key, *kind, content, tx, vault, now)
+            .send(&key, (*kind, content), &made.chain, tx, vault, now)
             .map_err(DbError::from)?;
     }
     Ok(settled)

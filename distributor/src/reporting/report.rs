@@ -19,6 +19,7 @@ use tokio::sync::Semaphore;
 
 use super::tally::Tally;
 use crate::audit;
+use crate::creator::Creator;
 use crate::filter::Filter;
 use crate::orders::{LOOK_BACK_MS, key_of_time};
 
@@ -108,7 +109,7 @@ struct Drone {
 
 impl Source {
     /// Makes reports about a period, in Unix milliseconds. The orders are read once for all of them. Only what meets the
-    /// filter counts.
+    /// filter counts, and only what `reader` may see is shown.
     ///
     /// # Errors
     /// The KV or the database does not answer.
@@ -116,6 +117,7 @@ impl Source {
         &self,
         kinds: &[ReportType],
         owner: &str,
+        reader: Creator,
         filter: &Filter,
         period: Range<i64>,
     ) -> anyhow::Result<Vec<(ReportType, Value)>> {
@@ -135,8 +137,8 @@ impl Source {
             self.count(&mut tally, owner, period.start - look_back_ms..period.end)
                 .await?;
         }
-        // Only the default tenant may see the fleet.
-        let drones = if owner == DEFAULT_TENANT && has(&[ReportType::Performance, ReportType::Risk]) {
+        let sees_fleet = owner == DEFAULT_TENANT && !reader.is_customer();
+        let drones = if sees_fleet && has(&[ReportType::Performance, ReportType::Risk]) {
             let drones = self.kv.scan_all::<Drone>(DRONE_PREFIX, DRONES_MAX).await?;
             drones.into_good().map(|item| item.value).collect()
         } else {
@@ -160,7 +162,9 @@ impl Source {
                 ReportType::Collected => tally.collected(),
                 ReportType::Compliance => {
                     let (owner, between) = (owner.to_owned(), period.clone());
-                    let entries = self.db.read(move |tx| audit::between(tx, &owner, between.clone()));
+                    let entries = self
+                        .db
+                        .read(move |tx| audit::between(tx, &owner, reader, between.clone()));
                     json!({ "entries": entries.await? })
                 }
                 ReportType::Generated => json!({}),

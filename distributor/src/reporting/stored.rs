@@ -7,6 +7,7 @@ use jobs::db::Row;
 use jobs::queue;
 use jobs::{DbError, Transaction};
 use requests::Refusal;
+use requests::chain::Chain;
 use requests::checks::{show_time, time};
 use requests::stored::{json, text};
 use serde_json::{Value, json};
@@ -17,9 +18,13 @@ use super::report::ReportType;
 use super::subscription::{Subscription, SubscriptionType};
 use crate::audience::Audience;
 use crate::audit;
+use crate::caller::Caller;
+use crate::channels::Channels;
+use crate::creator::Creator;
 use crate::distribution::{NewDistribution, Receiver, refresh};
 use crate::event::Event;
 use crate::filter::Filter;
+use crate::stored_chain;
 use crate::stream;
 use crate::subscriber::{Subscriber, destinations};
 use crate::vault::Vault;
@@ -29,6 +34,7 @@ use crate::vault::Vault;
 pub(crate) struct StoredSubscription {
     pub(super) id: String,
     pub(super) owner: String,
+    pub(super) creator: Creator,
     pub(super) subscription: Subscription,
     /// End of the period that the last report covered, Unix milliseconds.
     pub(super) told_until: i64,
@@ -36,9 +42,11 @@ pub(crate) struct StoredSubscription {
     pub(super) triggered_at: i64,
     /// When it began to listen. It gets no earlier events.
     created_at: i64,
+    /// What led to the last triggering event.
+    pub(super) chain: Chain,
 }
 
-const COLUMNS: &str = "id, owner, body, told_until, triggered_at, created_at";
+const COLUMNS: &str = "id, owner, body, told_until, triggered_at, created_at, creator, chain";
 /// The type of the event that is published when a report has been delivered.
 const DISTRIBUTED: &str = "report_distributed";
 
@@ -48,20 +56,31 @@ impl Subscription {
         &self,
         tx: &mut dyn Transaction,
         vault: &Vault,
-        owner: &str,
+        channels: &Channels,
+        caller: &Caller,
         now: i64,
     ) -> Result<bool, Refusal> {
-        self.receivers(&destinations(tx, owner)?, vault)?;
+        let owner = caller.tenant.as_str();
+        let old = by_name(tx, vault, owner, &self.subscription_id)?;
+        let is_redirected = old.as_ref().is_none_or(|old| !self.has_addresses_of(&old.subscription));
+        let creator = caller
+            .creator
+            .assigns(old.map(|old| old.creator), self.creator, is_redirected)?;
+        self.check_addresses(&channels.for_creator(creator))?;
+        self.receivers(creator, &destinations(tx, owner)?, vault)?;
         let sealed = vault.seal(&text(self)).map_err(|error| Refusal::failed(&error))?;
         let new_id = Uuid::now_v7().to_string();
+        let visible = caller.creator.visible("report_subscriptions");
         let rows = tx.query(
-            "INSERT INTO report_subscriptions (id, owner, subscription_id, subscriber_id, is_listening, follows_orders, body, told_until, created_at)
-             VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $8)
+            &format!("INSERT INTO report_subscriptions (id, owner, subscription_id, subscriber_id, is_listening, follows_orders, body, told_until,
+                 created_at, creator)
+             VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $8, $9)
              ON CONFLICT (owner, subscription_id) DO UPDATE SET subscriber_id = excluded.subscriber_id,
                  is_listening = excluded.is_listening, follows_orders = excluded.follows_orders, body = excluded.body,
+                 creator = excluded.creator, chain = NULL, warnings = NULL, warned_at = NULL,
                  created_at = CASE WHEN report_subscriptions.is_listening = 0 AND excluded.is_listening = 1
                      THEN excluded.created_at ELSE report_subscriptions.created_at END
-             RETURNING id",
+             WHERE {visible} RETURNING id"),
             &[
                 (&new_id).into(),
                 owner.into(),
@@ -71,14 +90,21 @@ impl Subscription {
                 self.follows_orders().into(),
                 sealed.into(),
                 now.into(),
+                creator.into(),
             ],
         )?;
-        let id: String = rows.first().map_or(Ok(new_id.clone()), |row| row.get(0))?;
+        let taken = || {
+            Refusal::Conflict(format!(
+                "the subscription_id {:?} is taken; choose another",
+                self.subscription_id
+            ))
+        };
+        let id: String = rows.first().ok_or_else(taken)?.get(0)?;
         if id == new_id {
             crate::quota::check(tx, "report_subscriptions", owner)?;
         }
         let details = json!({ "subscription_id": self.subscription_id });
-        audit::note(tx, owner, "subscribe", ("subscription", &id), &details, now)?;
+        audit::note_as(creator, tx, owner, "subscribe", ("subscription", &id), &details, now)?;
         match due::first(self, now)? {
             Some(at) => queue::enqueue_again(tx, &due::job(&id, at))?,
             // Keep the job, so that a triggered report is still sent. Resume it, so that an old schedule does not delay it.
@@ -99,6 +125,8 @@ impl StoredSubscription {
             told_until: row.get(3)?,
             triggered_at: row.get(4)?,
             created_at: row.get(5)?,
+            creator: Creator::read(row, 6)?,
+            chain: stored_chain::read(row, 7)?,
         })
     }
 
@@ -127,8 +155,8 @@ impl StoredSubscription {
     pub(crate) fn send(
         &self,
         key: &str,
-        kind: ReportType,
-        report: &Value,
+        (kind, report): (ReportType, &Value),
+        chain: &Chain,
         tx: &mut dyn Transaction,
         vault: &Vault,
         now: i64,
@@ -147,6 +175,8 @@ impl StoredSubscription {
             at: now,
             payload: &payload,
             data_subject: None,
+            creator: self.creator,
+            chain,
         };
         self.add_to_stream(&event, tx, now)?;
         if stream::open_since(tx, &self.owner, now)?.is_some() {
@@ -155,12 +185,14 @@ impl StoredSubscription {
         let distribution = NewDistribution {
             key: Some((key, "")),
             max_retries: None,
+            creator: self.creator,
+            chain: Some(chain),
             subscription_id: Some(&self.subscription.subscription_id),
             ..NewDistribution::new(&self.owner, event.kind, event.payload, now)
         };
         let receivers = self
             .subscription
-            .present_receivers(&destinations(tx, &self.owner)?, vault)?;
+            .present_receivers(self.creator, &destinations(tx, &self.owner)?, vault)?;
         let id = distribution.store(tx, &receivers, now)?;
         if receivers.is_empty() {
             refresh(tx, vault, &id, now)?;
@@ -179,6 +211,9 @@ pub(crate) struct Listener {
 impl Listener {
     /// Whether it wants an event, given also as the values that its filter reads.
     pub(crate) fn wants<F: FnOnce() -> Values>(&self, event: &Event<'_>, values: &LazyCell<Values, F>) -> bool {
+        if !self.stored.creator.sees(event.creator) {
+            return false;
+        }
         let subscription = &self.stored.subscription;
         let is_named = match subscription.kind() {
             // Otherwise each delivered report would trigger the next one.
@@ -203,11 +238,13 @@ impl Listener {
         now: i64,
     ) -> Result<Vec<Receiver>, Refusal> {
         if self.stored.subscription.kind() == SubscriptionType::Triggered {
-            due::trigger(&self.stored.id, tx, now)?;
+            due::trigger(&self.stored.id, event.chain, tx, now)?;
             return Ok(Vec::new());
         }
         self.stored.add_to_stream(event, tx, now)?;
-        self.stored.subscription.present_receivers(registered, vault)
+        self.stored
+            .subscription
+            .present_receivers(self.stored.creator, registered, vault)
     }
 }
 
@@ -234,36 +271,48 @@ pub(crate) fn find(tx: &mut dyn Transaction, vault: &Vault, id: &str) -> Result<
     rows.first().map(|row| StoredSubscription::read(row, vault)).transpose()
 }
 
-/// The subscription that `owner` knows under this name.
+/// The subscription that the caller knows under this name.
 ///
 /// # Errors
 /// [`Refusal::NotFound`]
 pub(crate) fn named(
     tx: &mut dyn Transaction,
     vault: &Vault,
-    owner: &str,
+    caller: &Caller,
     subscription_id: &str,
 ) -> Result<StoredSubscription, Refusal> {
+    let found = by_name(tx, vault, &caller.tenant, subscription_id)?;
+    let visible = found.filter(|stored| caller.creator.sees(stored.creator));
+    visible.ok_or_else(|| Refusal::NotFound(format!("no subscription {subscription_id:?}")))
+}
+
+fn by_name(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    owner: &str,
+    subscription_id: &str,
+) -> Result<Option<StoredSubscription>, DbError> {
     let rows = tx.query(
         &format!("SELECT {COLUMNS} FROM report_subscriptions WHERE owner = $1 AND subscription_id = $2"),
         &[owner.into(), subscription_id.into()],
     )?;
-    let row = rows
-        .first()
-        .ok_or_else(|| Refusal::NotFound(format!("no subscription {subscription_id:?}")))?;
-    Ok(StoredSubscription::read(row, vault)?)
+    rows.first().map(|row| StoredSubscription::read(row, vault)).transpose()
 }
 
-/// The subscriptions of a subscriber.
+/// The subscriptions of a subscriber that the caller may see.
 pub(crate) fn of_subscriber(
     tx: &mut dyn Transaction,
     vault: &Vault,
-    owner: &str,
+    caller: &Caller,
     subscriber_id: &str,
 ) -> Result<Vec<Subscription>, DbError> {
+    let visible = caller.creator.visible("report_subscriptions");
     let rows = tx.query(
-        &format!("SELECT {COLUMNS} FROM report_subscriptions WHERE owner = $1 AND subscriber_id = $2 ORDER BY subscription_id LIMIT 1000"),
-        &[owner.into(), subscriber_id.into()],
+        &format!(
+            "SELECT {COLUMNS} FROM report_subscriptions WHERE owner = $1 AND subscriber_id = $2 AND {visible}
+             ORDER BY subscription_id LIMIT 1000"
+        ),
+        &[(&caller.tenant).into(), subscriber_id.into()],
     )?;
     rows.iter()
         .map(|row| Ok(StoredSubscription::read(row, vault)?.subscription.masked()))
@@ -279,14 +328,11 @@ pub(crate) fn tell_distributed(
     report_id: &str,
     now: i64,
 ) -> Result<(), Refusal> {
-    let subscription = match named(tx, vault, owner, subscription_id) {
-        Ok(stored) => stored.subscription,
-        // It was deleted meanwhile.
-        Err(Refusal::NotFound(_)) => return Ok(()),
-        Err(error) => return Err(error),
+    let Some(StoredSubscription { subscription, .. }) = by_name(tx, vault, owner, subscription_id)? else {
+        return Ok(());
     };
     let report = tx.query(
-        "SELECT data_type, payload FROM distribution_jobs
+        "SELECT data_type, payload, creator, chain FROM distribution_jobs
          JOIN distribution_payloads ON distribution_id = id WHERE id = $1",
         &[report_id.into()],
     )?;
@@ -310,36 +356,38 @@ pub(crate) fn tell_distributed(
         },
         "metadata": { "source_service": "distributor", "subscription_id": subscription_id },
     });
-    let payload = event.to_string();
+    let (payload, chain) = (event.to_string(), stored_chain::read(report, 3)?);
     let event = Event {
         kind: DISTRIBUTED,
         at: now,
         payload: &payload,
         data_subject: None,
+        creator: Creator::read(report, 2)?,
+        chain: &chain,
     };
-    let heard = Audience::of(tx, vault, owner, true, now)?.hear(&event, tx, vault, now)?;
-    if !heard.receivers.is_empty() {
-        let payload = heard.payload.as_deref().unwrap_or(&payload);
-        let distribution = NewDistribution {
-            priority: heard.priority.unwrap_or_default(),
-            ..NewDistribution::new(owner, DISTRIBUTED, payload, now)
-        };
-        distribution.store(tx, &heard.receivers, now)?;
-    }
-    Ok(())
+    let distribution = NewDistribution {
+        creator: event.creator,
+        chain: Some(event.chain),
+        ..NewDistribution::new(owner, DISTRIBUTED, &payload, now)
+    };
+    let routing = Audience::of(tx, vault, owner, true, now)?.hear(&event, tx, vault, now)?;
+    Ok(routing.distribute(&distribution, tx, now)?)
 }
 
 /// The answer of `GET /reporting/delivery/{id}/status`.
 ///
 /// # Errors
 /// [`Refusal::NotFound`]
-pub(crate) fn delivery_status(tx: &mut dyn Transaction, owner: &str, id: &str) -> Result<Value, Refusal> {
+pub(crate) fn delivery_status(tx: &mut dyn Transaction, caller: &Caller, id: &str) -> Result<Value, Refusal> {
+    let visible = caller.creator.visible("distribution_jobs");
     let rows = tx.query(
-        "SELECT subscription_id, distribution_id, destination_name, distribution_deliveries.status,
+        &format!(
+            "SELECT subscription_id, distribution_id, destination_name, distribution_deliveries.status,
              distribution_deliveries.completed_at, attempts, error_message
          FROM distribution_deliveries JOIN distribution_jobs ON distribution_jobs.id = distribution_id
-         WHERE distribution_deliveries.id = $1 AND owner = $2 AND subscription_id IS NOT NULL",
-        &[id.into(), owner.into()],
+         WHERE distribution_deliveries.id = $1 AND owner = $2 AND subscription_id IS NOT NULL AND {visible}"
+        ),
+        &[id.into(), (&caller.tenant).into()],
     )?;
     let row = rows
         .first()

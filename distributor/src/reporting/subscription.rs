@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::report::ReportType;
 use super::schedule::Schedule;
 use crate::channels::{Channels, Configuration, Format, Protocol};
+use crate::creator::Creator;
 use crate::destination::{TEXT_MAX, server_of};
 use crate::distribution::{Receiver, unregistered};
 use crate::filter::{Filter, Filters};
@@ -105,6 +106,9 @@ pub(crate) struct Subscription {
     filters: Filters,
     #[serde(default = "active")]
     status: Status,
+    /// Staff may assign a subscription to themselves or to the customers. It is stored in a column of its own.
+    #[serde(default, skip_serializing)]
+    pub(super) creator: Option<Creator>,
 }
 
 impl Subscription {
@@ -163,11 +167,16 @@ impl Subscription {
         self.delivery_preferences.channels.iter().copied().map(name).collect()
     }
 
-    /// Checks the fields.
-    pub(crate) fn check(&self, channels: &Channels, now: i64) -> Result<(), Refusal> {
+    /// Whether it has the same addresses as `other`.
+    pub(super) fn has_addresses_of(&self, other: &Self) -> bool {
+        let (own, other) = (&self.delivery_preferences, &other.delivery_preferences);
+        own.channels == other.channels && own.notification_settings == other.notification_settings
+    }
+
+    /// Checks the fields other than the addresses.
+    pub(crate) fn check(&self, now: i64) -> Result<(), Refusal> {
         check_name("subscription_id", &self.subscription_id)?;
         check_name("subscriber_id", &self.subscriber_id)?;
-        self.check_addresses(channels)?;
         self.filter()?;
         for (field, is_repeated) in [
             ("report_types", has_repeated(&self.report_types)),
@@ -197,7 +206,8 @@ impl Subscription {
         Ok(())
     }
 
-    fn check_addresses(&self, channels: &Channels) -> Result<(), Refusal> {
+    /// Checks the addresses against the channels of its creator.
+    pub(super) fn check_addresses(&self, channels: &Channels) -> Result<(), Refusal> {
         let preferences = &self.delivery_preferences;
         let refuse = |field: &str, issue: String| Err(Refusal::invalid(format!("delivery_preferences.{field}"), issue));
         if preferences.channels.is_empty() {
@@ -260,21 +270,32 @@ impl Subscription {
         self
     }
 
-    /// The receivers of its messages, apart from the stream. `registered` are the destinations of its owner.
+    /// The receivers of its messages, apart from the stream. `registered` are the destinations of its owner, of which
+    /// it can use those that its `creator` sees.
     ///
     /// # Errors
     /// [`Refusal::Invalid`] if a destination is not registered.
-    pub(super) fn receivers(&self, registered: &[Subscriber], vault: &Vault) -> Result<Vec<Receiver>, Refusal> {
+    pub(super) fn receivers(
+        &self,
+        creator: Creator,
+        registered: &[Subscriber],
+        vault: &Vault,
+    ) -> Result<Vec<Receiver>, Refusal> {
         let channels = self.delivery_preferences.channels.iter();
-        let receivers = channels.filter_map(|channel| self.receiver(*channel, registered, vault).transpose());
+        let receivers = channels.filter_map(|channel| self.receiver(*channel, creator, registered, vault).transpose());
         receivers.collect()
     }
 
     /// Like [`Self::receivers`], but skips unknown and deprecated destinations.
-    pub(super) fn present_receivers(&self, registered: &[Subscriber], vault: &Vault) -> Result<Vec<Receiver>, Refusal> {
+    pub(super) fn present_receivers(
+        &self,
+        creator: Creator,
+        registered: &[Subscriber],
+        vault: &Vault,
+    ) -> Result<Vec<Receiver>, Refusal> {
         let mut receivers = Vec::new();
         for channel in &self.delivery_preferences.channels {
-            match self.receiver(*channel, registered, vault) {
+            match self.receiver(*channel, creator, registered, vault) {
                 Ok(receiver) => receivers.extend(receiver),
                 Err(Refusal::Invalid { issue, .. }) => {
                     tracing::warn!(subscription = self.subscription_id, issue, "a channel gets nothing");
@@ -288,6 +309,7 @@ impl Subscription {
     fn receiver(
         &self,
         channel: Channel,
+        creator: Creator,
         registered: &[Subscriber],
         vault: &Vault,
     ) -> Result<Option<Receiver>, Refusal> {
@@ -297,14 +319,23 @@ impl Subscription {
         };
         match self.address(channel).map_err(refuse)? {
             None => Ok(None),
-            Some(Address::Destination(known)) => Receiver::named(registered, known).map(Some).map_err(refuse),
+            Some(Address::Destination(name)) => {
+                let is_hidden = |known: &Subscriber| known.name == name && !creator.sees(known.creator);
+                let visible = if registered.iter().any(is_hidden) {
+                    &[]
+                } else {
+                    registered
+                };
+                Receiver::named(visible, name).map(Some).map_err(refuse)
+            }
             Some(Address::Direct(protocol, address)) => {
                 let configuration = Configuration {
                     protocol,
                     formats: self.delivery_preferences.format_preferences.clone(),
                     ..Configuration::post(address.to_owned())
                 };
-                unregistered(vault, &name(channel), &configuration).map(Some)
+                let receiver = unregistered(vault, &name(channel), &configuration)?;
+                Ok(Some(Receiver { creator, ..receiver }))
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Checks of single values, and how times are read and shown.
 
+mod dates;
+
 use http::HeaderMap;
 use jobs::DbError;
 use jobs::db::Row;
@@ -7,6 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 use text::hex;
 
+pub use self::dates::{date, period};
 use crate::Refusal;
 use crate::stored::text;
 
@@ -119,25 +122,6 @@ pub fn take_key(headers: &HeaderMap, option: &mut Option<String>) -> Result<(), 
 pub fn hash_of(request: &impl Serialize) -> String {
     let hash = ring::digest::digest(&ring::digest::SHA256, text(request).as_bytes());
     hex(hash.as_ref())
-}
-
-/// Reads a date or a time, in Unix milliseconds.
-///
-/// # Errors
-/// [`Refusal::Invalid`]
-pub fn date(field: &str, text: &str) -> Result<i64, Refusal> {
-    let whole = if text.len() == 10 {
-        format!("{text}T00:00:00Z")
-    } else {
-        text.to_owned()
-    };
-    match text::time::rfc3339(whole.as_bytes()) {
-        Some((ms, length)) if length == whole.len() => Ok(ms.cast_signed()),
-        _ => {
-            let issue = format!("{text:?}; expected a date such as 2026-12-01 or 2026-12-01T09:30:00Z");
-            Err(Refusal::invalid(field, issue))
-        }
-    }
 }
 
 /// The time in a column, as JSON.

@@ -74,8 +74,11 @@ fn offset_ms(text: &[u8], at: usize, has_colon: bool) -> Option<i64> {
         b'-' => -1,
         _ => return None,
     };
-    let minutes = number(text, at + 1, 2)? * 60 + number(text, at + 3 + usize::from(has_colon), 2)?;
-    Some(sign * minutes * 60_000)
+    let (hours, minutes) = (
+        number(text, at + 1, 2)?,
+        number(text, at + 3 + usize::from(has_colon), 2)?,
+    );
+    (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes) * 60_000)
 }
 
 /// Parses `len` digits at `at`.
@@ -175,6 +178,7 @@ mod tests {
             "2025-04-31T05:59:25Z",
             "2025-11-21T25:59:25Z",
             "2025-11-21T05:59:25",
+            "2025-11-21T05:59:25+24:00",
         ] {
             assert_eq!(rfc3339(text.as_bytes()), None, "{text}");
         }
