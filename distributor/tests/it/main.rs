@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a panic here is the report")]
 
 mod amqp;
+mod customers;
 mod destinations;
 mod events;
 mod files;
@@ -14,5 +15,7 @@ mod service;
 mod several;
 mod streams;
 mod submissions;
+mod values;
+mod warnings;
 
 use ::service::testing::eventually;
