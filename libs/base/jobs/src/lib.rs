@@ -10,7 +10,8 @@
 //! - [`claim`]: which job is next.
 //! - [`lanes`]: how many jobs a lane may run at once. A *lane* groups the jobs that need the same thing, such as one
 //!   receiver, so that a broken receiver delays only its own jobs.
-//! - [`worker`]: claims jobs and runs them until shutdown.
+//! - [`worker`]: claims jobs and runs them until shutdown. It abandons a job that keeps crashing the process, or whose result
+//!   cannot be recorded.
 
 pub mod claim;
 mod clock;
@@ -18,15 +19,19 @@ pub mod db;
 #[cfg(feature = "testing")]
 pub mod faults;
 mod figures;
+mod isolation;
 pub mod lanes;
+mod pauses;
 pub mod queue;
+mod run;
+mod tables;
 mod takeover;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod worker;
 
 pub use clock::Clock;
-pub use db::{Database, DbError, Transaction};
+pub use db::{Database, DbError, Hold, Transaction};
 pub use figures::Figures;
 pub use queue::{Job, Outcome, Priority};
 pub use worker::{Handler, Next, Worker};

@@ -4,52 +4,11 @@
 
 use std::time::Duration;
 
-use rand::RngExt;
-
 use crate::claim::heads;
 use crate::db::{DbError, Row, Transaction, Value};
-
-/// The tables. A service makes them with the first step of its migrations.
-///
-/// `begun_at` is the start time of the earliest run whose end is not recorded yet.
-pub const TABLES: &str = "
-    CREATE TABLE jobs (
-        id TEXT PRIMARY KEY,
-        kind TEXT NOT NULL,
-        body TEXT NOT NULL,
-        lane TEXT NOT NULL,
-        priority BIGINT NOT NULL,
-        state TEXT NOT NULL,
-        due_at BIGINT NOT NULL,
-        expires_at BIGINT NOT NULL,
-        run BIGINT NOT NULL,
-        failures BIGINT NOT NULL,
-        pause_ms BIGINT NOT NULL,
-        begun_at BIGINT,
-        worker TEXT,
-        error TEXT
-    );
-    CREATE INDEX jobs_next ON jobs (lane, priority, due_at) WHERE state = 'waiting';
-    CREATE INDEX jobs_expiry ON jobs (expires_at) WHERE state = 'waiting';
-    CREATE INDEX jobs_running ON jobs (worker) WHERE state = 'running';
-    CREATE TABLE lanes (
-        lane TEXT PRIMARY KEY,
-        failures BIGINT NOT NULL,
-        paused_until BIGINT NOT NULL
-    );
-    CREATE TABLE workers (name TEXT PRIMARY KEY, beat BIGINT NOT NULL);
-";
-
-/// First pause of a job, and of a lane. Each further one is twice as long.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Longest pause of a job.
-const JOB_PAUSE_MAX: Duration = Duration::from_mins(5);
-/// Longest pause of a lane, unless the receiver asks for more.
-const LANE_PAUSE_MAX: Duration = Duration::from_mins(1);
-/// Longest pause that a receiver may ask for.
-const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
-/// A lane pauses after this many consecutive failures of any kind.
-const LANE_FAILURES_MAX: i64 = 5;
+pub use crate::pauses::LaneHealth;
+use crate::pauses::{self, asked, jitter, millis};
+pub use crate::tables::TABLES;
 
 /// A time that never comes: the year 10000, in Unix milliseconds. A job with this due time waits for [`release`].
 pub const HELD: i64 = 253_402_300_800_000;
@@ -108,11 +67,18 @@ pub struct Job {
     /// The last backoff, before jitter.
     pause_ms: i64,
     /// Whether this run is the trial that tests its lane after a pause.
-    is_trial: bool,
+    pub(crate) is_trial: bool,
+    /// Whether the last run failed.
+    pub(crate) is_retry: bool,
+    /// How often a worker died during a run.
+    pub(crate) interruptions: i64,
+    /// How often the job panicked, or crashed a worker while it ran alone.
+    pub(crate) strikes: i64,
 }
 
 /// The columns that [`Job::read`] expects.
-pub(crate) const COLUMNS: &str = "id, kind, body, lane, expires_at, run, failures, pause_ms, begun_at";
+pub(crate) const COLUMNS: &str =
+    "id, kind, body, lane, expires_at, run, failures, pause_ms, begun_at, is_retry, interruptions, strikes";
 
 impl Job {
     pub(crate) fn read(row: &Row, is_trial: bool, now: i64) -> Result<Self, DbError> {
@@ -129,6 +95,9 @@ impl Job {
             failures: row.get(6)?,
             pause_ms: row.get(7)?,
             is_trial,
+            is_retry: row.get(9)?,
+            interruptions: row.get(10)?,
+            strikes: row.get(11)?,
         })
     }
 }
@@ -147,7 +116,7 @@ pub enum Outcome {
         /// How long the receiver asked to wait.
         retry_after: Option<Duration>,
     },
-    /// The run failed.
+    /// This job failed, and others in its lane may succeed. The lane goes on, and the retry comes after its fresh jobs.
     Failed {
         /// Why.
         error: String,
@@ -208,7 +177,8 @@ pub fn enqueue_new(tx: &mut dyn Transaction, job: &NewJob<'_>) -> Result<bool, D
 pub fn enqueue_again(tx: &mut dyn Transaction, job: &NewJob<'_>) -> Result<(), DbError> {
     let replace = "ON CONFLICT (id) DO UPDATE SET kind = excluded.kind, body = excluded.body, lane = excluded.lane,
              priority = excluded.priority, state = excluded.state, due_at = excluded.due_at, expires_at = excluded.expires_at,
-             run = jobs.run + 1, failures = 0, pause_ms = 0, begun_at = NULL, worker = NULL, error = NULL";
+             run = jobs.run + 1, failures = 0, pause_ms = 0, begun_at = NULL, worker = NULL, error = NULL,
+             is_retry = 0, interruptions = 0, strikes = 0";
     tx.send(&insertion(replace), &values_of(job))
 }
 
@@ -241,10 +211,22 @@ fn values_of(job: &NewJob<'_>) -> [Value; 7] {
 /// [`SettleError::Lost`] if the job was cancelled or taken over. The caller must return the error, so that its results are
 /// rolled back.
 pub fn settle(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64) -> Result<Settled, SettleError> {
-    let doubled = job
-        .pause_ms
-        .saturating_mul(2)
-        .clamp(millis(PAUSE_MIN), millis(JOB_PAUSE_MAX));
+    settle_with_lane(tx, job, outcome, outcome.lane_health(), now)
+}
+
+/// Like [`settle`], for a run that shows something else about its lane than [`Outcome::lane_health`] says. For example, a
+/// timeout counts as a failure of the job and also pauses the lane.
+///
+/// # Errors
+/// As for [`settle`].
+pub fn settle_with_lane(
+    tx: &mut dyn Transaction,
+    job: &Job,
+    outcome: &Outcome,
+    lane: LaneHealth,
+    now: i64,
+) -> Result<Settled, SettleError> {
+    let doubled = pauses::next_of_job(job.pause_ms);
     let pause = jitter(doubled);
     let again = |at: i64| (Settled::Again(at), at);
     let (settled, due_at) = match outcome {
@@ -268,7 +250,7 @@ pub fn settle(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64) 
         )?;
         match deleted.first().map(|row| row.get(0)).transpose()? {
             // The common case: the lane has no failures to clear.
-            Some(0_i64) => return Ok(settled),
+            Some(0_i64) if lane == LaneHealth::Up => return Ok(settled),
             lanes => u64::from(lanes.is_some()),
         }
     } else {
@@ -281,7 +263,8 @@ pub fn settle(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64) 
         };
         let [id, run] = fence;
         tx.execute(
-            "UPDATE jobs SET state = $3, due_at = $4, failures = failures + $5, pause_ms = $6, error = $7, begun_at = NULL, worker = NULL
+            "UPDATE jobs SET state = $3, due_at = $4, failures = failures + $5, pause_ms = $6, error = $7, is_retry = $8,
+                 begun_at = NULL, worker = NULL, interruptions = 0, strikes = 0
              WHERE id = $1 AND run = $2 AND state = 'running'",
             &[
                 id,
@@ -291,13 +274,14 @@ pub fn settle(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64) 
                 failed.into(),
                 last_pause.into(),
                 outcome.error().into(),
+                outcome.error().is_some().into(),
             ],
         )?
     };
     if changed == 0 {
         return Err(SettleError::Lost);
     }
-    settle_lane(tx, job, outcome, now)?;
+    pauses::update_lane(tx, job, lane, now)?;
     Ok(settled)
 }
 
@@ -310,55 +294,18 @@ impl Outcome {
             Self::Unavailable { error, .. } | Self::Failed { error, .. } | Self::Dead { error } => Some(error),
         }
     }
-}
 
-/// Pauses a lane whose jobs fail, and opens it after a success.
-fn settle_lane(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64) -> Result<(), DbError> {
-    let lane = job.lane.as_str();
-    let rows = tx.query(
-        "SELECT failures, paused_until FROM lanes WHERE lane = $1",
-        &[lane.into()],
-    )?;
-    let state = rows
-        .first()
-        .map(|row| Ok::<(i64, i64), DbError>((row.get(0)?, row.get(1)?)));
-    let (failures, paused_until) = state.transpose()?.unwrap_or((0, 0));
-    if paused_until > 0 && !job.is_trial {
-        // This run began before the pause, so it does not show whether the lane has recovered.
-        return Ok(());
+    /// What this outcome shows about the lane.
+    #[must_use]
+    pub fn lane_health(&self) -> LaneHealth {
+        match self {
+            Self::Done | Self::Failed { .. } => LaneHealth::Up,
+            Self::Unavailable { retry_after, .. } => LaneHealth::Down {
+                retry_after: *retry_after,
+            },
+            Self::Later(_) | Self::Dead { .. } => LaneHealth::Unknown,
+        }
     }
-    let failure = match outcome {
-        Outcome::Unavailable { retry_after, .. } => Some(asked(*retry_after)),
-        Outcome::Failed { .. } => None,
-        // These outcomes say nothing about the lane's health. If this was the trial, the next job becomes the trial.
-        Outcome::Dead { .. } | Outcome::Later(_) => {
-            if job.is_trial {
-                tx.execute(
-                    "UPDATE lanes SET paused_until = $2 WHERE lane = $1",
-                    &[lane.into(), now.into()],
-                )?;
-            }
-            return Ok(());
-        }
-        Outcome::Done => {
-            tx.execute("DELETE FROM lanes WHERE lane = $1", &[lane.into()])?;
-            return Ok(());
-        }
-    };
-    let failures = failures + 1;
-    let doubled = millis(PAUSE_MIN).saturating_mul(1 << (failures - 1).clamp(0, 16));
-    let pause = match failure {
-        Some(asked) => jitter(doubled.min(millis(LANE_PAUSE_MAX))).max(asked),
-        None if failures >= LANE_FAILURES_MAX => jitter(millis(LANE_PAUSE_MAX)),
-        None => 0,
-    };
-    let paused_until = if pause > 0 { now + pause } else { 0 };
-    tx.execute(
-        "INSERT INTO lanes (lane, failures, paused_until) VALUES ($1, $2, $3)
-         ON CONFLICT (lane) DO UPDATE SET failures = excluded.failures, paused_until = excluded.paused_until",
-        &[lane.into(), failures.into(), paused_until.into()],
-    )?;
-    Ok(())
 }
 
 /// Lets a dead job run again, with new attempts and until a new expiry. False if there is no such job.
@@ -367,7 +314,7 @@ fn settle_lane(tx: &mut dyn Transaction, job: &Job, outcome: &Outcome, now: i64)
 /// Those of the database.
 pub fn replay(tx: &mut dyn Transaction, id: &str, now: i64, expires_at: i64) -> Result<bool, DbError> {
     let replayed = tx.execute(
-        "UPDATE jobs SET state = 'waiting', due_at = $2, expires_at = $3, failures = 0, pause_ms = 0, error = NULL
+        "UPDATE jobs SET state = 'waiting', due_at = $2, expires_at = $3, failures = 0, pause_ms = 0, is_retry = 0, error = NULL
          WHERE id = $1 AND state = 'dead'",
         &[id.into(), now.into(), expires_at.into()],
     )?;
@@ -444,7 +391,7 @@ pub fn delete(tx: &mut dyn Transaction, id: &str) -> Result<bool, DbError> {
 pub struct Load {
     /// Jobs that wait: for their time, for their lane, or for a worker.
     pub waiting_jobs: i64,
-    /// Lanes that pause after failures.
+    /// Lanes that pause after an outage.
     pub paused_lanes: i64,
     /// How long the most overdue job has been due, in milliseconds. Paused lanes do not count.
     pub late_ms: i64,
@@ -474,17 +421,4 @@ pub fn late_ms(tx: &mut dyn Transaction, now: i64) -> Result<i64, DbError> {
         .map(|head| head.due_at)
         .min();
     Ok(due.map_or(0, |due| (now - due).max(0)))
-}
-
-/// Changes a pause by up to 20 %, so that jobs that failed together do not retry together.
-fn jitter(pause_ms: i64) -> i64 {
-    pause_ms * rand::rng().random_range(80..=120) / 100
-}
-
-fn asked(retry_after: Option<Duration>) -> i64 {
-    millis(retry_after.unwrap_or_default().min(RETRY_AFTER_MAX))
-}
-
-fn millis(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }

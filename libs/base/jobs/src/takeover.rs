@@ -16,6 +16,12 @@ const BEAT_EVERY: Duration = Duration::from_secs(2);
 /// A worker that has been silent for this long is dead.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
+/// Requeues a job whose worker died, and keeps the evidence against it. See [`crate::isolation`].
+const AFTER_CRASH: &str =
+    "state = 'waiting', worker = NULL, interruptions = interruptions + 1, strikes = strikes + is_executing";
+/// Requeues a job whose worker stops in good order.
+const AFTER_STOP: &str = "state = 'waiting', worker = NULL";
+
 /// This worker, and what it knows of the others.
 #[derive(Debug)]
 pub(crate) struct Crew {
@@ -66,8 +72,10 @@ impl Crew {
                 )?;
                 // A worker may have claimed jobs after it was declared dead.
                 tx.execute(
-                    "UPDATE jobs SET state = 'waiting', worker = NULL WHERE state = 'running'
-                         AND NOT EXISTS (SELECT 1 FROM workers WHERE jobs.worker LIKE workers.name || '/%')",
+                    &format!(
+                        "UPDATE jobs SET {AFTER_CRASH} WHERE state = 'running'
+                             AND NOT EXISTS (SELECT 1 FROM workers WHERE jobs.worker LIKE workers.name || '/%')"
+                    ),
                     &[],
                 )?;
                 let rows = tx.query("SELECT name, beat FROM workers WHERE name <> $1", &[(&name).into()])?;
@@ -102,10 +110,7 @@ impl Crew {
 }
 
 fn return_all(tx: &mut dyn Transaction) -> Result<(), DbError> {
-    tx.execute(
-        "UPDATE jobs SET state = 'waiting', worker = NULL WHERE state = 'running'",
-        &[],
-    )?;
+    tx.execute(&format!("UPDATE jobs SET {AFTER_CRASH} WHERE state = 'running'"), &[])?;
     Ok(())
 }
 
@@ -121,8 +126,9 @@ fn bury(tx: &mut dyn Transaction, name: &str, beat: Option<i64>) -> Result<(), D
             .max(1),
     };
     if buried == 1 {
+        let requeue = if beat.is_some() { AFTER_CRASH } else { AFTER_STOP };
         tx.execute(
-            "UPDATE jobs SET state = 'waiting', worker = NULL WHERE worker LIKE $1 AND state = 'running'",
+            &format!("UPDATE jobs SET {requeue} WHERE worker LIKE $1 AND state = 'running'"),
             &[format!("{name}/%").into()],
         )?;
     }

@@ -6,6 +6,7 @@
     reason = "a panic here is a test's report"
 )]
 
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -14,6 +15,8 @@ use std::time::{Duration, Instant};
 
 /// How long the server may take to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Where Debian installs PgBouncer.
+const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
 
 /// A script that runs the server until stdin closes, which happens however the test program ends. Then it deletes the data.
 const WATCHDOG: &str = r#"
@@ -42,6 +45,12 @@ impl Server {
         SERVER
             .get_or_init(|| Self::start(&std::env::temp_dir(), "fsync=off"))
             .as_ref()
+    }
+
+    /// Starts another server, for a test that changes its settings.
+    #[must_use]
+    pub fn separate() -> Option<Self> {
+        Self::start(&std::env::temp_dir(), "fsync=off")
     }
 
     /// Starts a server with `fsync` on and its data below `dir`. For benchmarks.
@@ -114,6 +123,7 @@ impl Server {
     }
 
     fn program(&self, name: &str) -> Command {
+        // An absolute path replaces the folder.
         let path = self.programs.join(name);
         if !is_root() {
             return Command::new(path);
@@ -143,10 +153,68 @@ impl Server {
         format!("postgres://test@{folder}/{name}")
     }
 
+    /// Runs a statement as the administrator, in the database that `url` names. Returns its output.
+    pub fn administer(&self, url: &str, statement: &str) -> String {
+        let mut psql = self.program("psql");
+        let output = psql.args(["-At", "-d", url, "-c", statement]).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    }
+
+    /// Starts PgBouncer in transaction mode in front of this server, with further lines of `settings`. None if it is not
+    /// installed, which in CI is an error.
+    #[must_use]
+    pub fn pooler(&self, settings: &str) -> Option<Pooler> {
+        if !Path::new(PGBOUNCER).exists() {
+            assert!(std::env::var_os("CI").is_none(), "PgBouncer is not installed");
+            eprintln!("PgBouncer is not installed: it is not tested");
+            return None;
+        }
+        // The port only names its socket, which lies beside the server's.
+        let port = 6_000 + self.databases.fetch_add(1, Ordering::Relaxed);
+        let (dir, file) = (self.dir.display(), self.dir.join(format!("pgbouncer-{port}.ini")));
+        let text = format!(
+            "[databases]\n* = host={dir} user=test\n[pgbouncer]\nunix_socket_dir = {dir}\nlisten_port = {port}\n\
+             auth_type = any\npool_mode = transaction\n{settings}\n"
+        );
+        std::fs::write(&file, text).unwrap();
+        let process = self.program(PGBOUNCER).arg("-q").arg(&file).spawn().unwrap();
+        let pooler = Pooler { process, port };
+        let begun = Instant::now();
+        while UnixStream::connect(self.dir.join(format!(".s.PGSQL.{port}"))).is_err() {
+            assert!(begun.elapsed() < START_TIMEOUT, "PgBouncer did not start");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Some(pooler)
+    }
+
     /// The socket that it listens on.
     #[must_use]
     pub fn socket(&self) -> PathBuf {
         self.dir.join(".s.PGSQL.5432")
+    }
+}
+
+/// A PgBouncer. It ends when this is dropped.
+#[derive(Debug)]
+pub struct Pooler {
+    process: Child,
+    port: u32,
+}
+
+impl Pooler {
+    /// The URL that reaches the database of [`Server::new_database`] through the pooler.
+    #[must_use]
+    pub fn url(&self, direct: &str) -> String {
+        let (server, database) = direct.rsplit_once('/').unwrap();
+        format!("{server}:{}/{database}", self.port)
+    }
+}
+
+impl Drop for Pooler {
+    fn drop(&mut self) {
+        drop(self.process.kill());
+        drop(self.process.wait());
     }
 }
 

@@ -1,21 +1,23 @@
 //! Claims jobs and runs them until shutdown.
 
 use std::future::Future;
-use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
-use crate::claim::{Claimed, claim, claim_one};
+use crate::claim::{Claimed, claim_within};
 use crate::clock::Clock;
 use crate::db::{Database, DbError, Transaction};
+use crate::isolation::Isolation;
 use crate::lanes::{CAREFUL, Lanes, Places};
-use crate::queue::{Job, Outcome, SettleError, Settled, return_jobs, settle};
+use crate::pauses::forget_idle_lanes;
+use crate::queue::{Job, Outcome, SettleError, Settled, settle};
+use crate::run::Run;
 use crate::takeover::Crew;
 
 /// Jobs that one worker runs at the same time.
@@ -26,8 +28,10 @@ const OLDEST_FIRST_EVERY: u64 = 10;
 const LOOK_EVERY: Duration = Duration::from_mins(1);
 /// The poll interval when other processes may add jobs.
 const LOOK_EVERY_SHARED: Duration = Duration::from_secs(1);
+/// How often the pauses of lanes without jobs are deleted.
+const FORGET_LANES_EVERY: Duration = Duration::from_mins(1);
 /// Pause after an error of the database.
-const DATABASE_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const DATABASE_PAUSE: Duration = Duration::from_secs(1);
 /// How long running jobs may take after the stop signal. Jobs that have not ended by then run again later.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -66,6 +70,18 @@ pub trait Handler: Send + Sync + 'static {
             .map(|settled| (settled, Next::default()))
     }
 
+    /// Ends a job that keeps crashing the process or panicking, or whose result cannot be recorded. Its effect may have happened.
+    ///
+    /// An implementation settles the job and stores `reason` where users see it. It does as little as possible, because the
+    /// job's data may be the cause. If it fails too, only the job's own row is marked as dead.
+    ///
+    /// # Errors
+    /// As for [`record`](Self::record).
+    fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+        let error = reason.to_owned();
+        settle(tx, job, &Outcome::Dead { error }, now)
+    }
+
     /// Called once after the result of a run was committed.
     fn recorded(&self, _job: &Job) {}
 }
@@ -85,6 +101,7 @@ pub struct Worker<H> {
     handler: Arc<H>,
     clock: Clock,
     lanes: Arc<Mutex<Lanes>>,
+    isolation: Arc<Isolation>,
     wake: Arc<Notify>,
 }
 
@@ -95,6 +112,7 @@ impl<H> Clone for Worker<H> {
             handler: Arc::clone(&self.handler),
             clock: self.clock.clone(),
             lanes: Arc::clone(&self.lanes),
+            isolation: Arc::clone(&self.isolation),
             wake: Arc::clone(&self.wake),
         }
     }
@@ -106,8 +124,18 @@ impl<H> std::fmt::Debug for Worker<H> {
     }
 }
 
-/// The lane of a job that has ended, and whether the job succeeded.
-type JobEnd = (String, bool);
+/// The place of a running job in its lane. It is freed however the job ends.
+struct Place {
+    lanes: Arc<Mutex<Lanes>>,
+    job: Arc<Job>,
+    is_lane_up: bool,
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        lock(&self.lanes).end_job(&self.job, self.is_lane_up);
+    }
+}
 
 impl<H: Handler> Worker<H> {
     /// Creates a worker. `wake` is notified after new jobs were committed.
@@ -118,6 +146,7 @@ impl<H: Handler> Worker<H> {
             handler,
             clock,
             lanes: Arc::new(Mutex::new(Lanes::new(CAREFUL))),
+            isolation: Arc::new(Isolation::new()),
             wake,
         }
     }
@@ -134,7 +163,8 @@ impl<H: Handler> Worker<H> {
     /// Runs jobs until shutdown.
     pub async fn run(self, beat: Heartbeat, shutdown: Shutdown) {
         let mut crew = Crew::new(self.db.clone());
-        let mut running: JoinSet<JobEnd> = JoinSet::new();
+        let mut running = JoinSet::new();
+        let mut lanes_forgotten = Instant::now();
         let mut claims = 0_u64;
         while !shutdown.is_stopping() {
             let pause = match self.round(&mut crew, &mut running, claims, &shutdown).await {
@@ -149,14 +179,21 @@ impl<H: Handler> Worker<H> {
                     DATABASE_PAUSE
                 }
             };
+            if lanes_forgotten.elapsed() >= FORGET_LANES_EVERY {
+                lanes_forgotten = Instant::now();
+                let now = self.clock.now();
+                if let Err(error) = self.db.write(move |tx| forget_idle_lanes(tx, now)).await {
+                    tracing::warn!(%error, "cannot delete the pauses of idle lanes");
+                }
+            }
             tokio::select! {
                 () = shutdown.stopped() => {}
                 () = self.wake.notified() => {}
                 () = tokio::time::sleep(pause) => {}
-                Some(ended) = running.join_next() => self.end(ended),
+                Some(ended) = running.join_next() => log_panic(ended),
             }
             while let Some(ended) = running.try_join_next() {
-                self.end(ended);
+                log_panic(ended);
             }
         }
         let rest = async { while running.join_next().await.is_some() {} };
@@ -172,7 +209,7 @@ impl<H: Handler> Worker<H> {
     async fn round(
         &self,
         crew: &mut Crew,
-        running: &mut JoinSet<JobEnd>,
+        running: &mut JoinSet<()>,
         claims: u64,
         shutdown: &Shutdown,
     ) -> Result<Duration, DbError> {
@@ -180,8 +217,10 @@ impl<H: Handler> Worker<H> {
         let places = PLACES.saturating_sub(running.len());
         let claimed = self.claim(format!("{}/{claims}", crew.name()), places, claims).await?;
         for job in claimed.jobs {
-            self.lanes().begin(&job.lane);
-            running.spawn(self.clone().run_jobs(job, crew.name().to_owned(), shutdown.clone()));
+            running.spawn(
+                self.clone()
+                    .run_jobs(self.place(job), crew.name().to_owned(), shutdown.clone()),
+            );
         }
         let most = if self.db.is_shared() {
             LOOK_EVERY_SHARED
@@ -199,112 +238,47 @@ impl<H: Handler> Worker<H> {
         let oldest_first = claims % OLDEST_FIRST_EVERY == OLDEST_FIRST_EVERY - 1;
         self.db
             .write(move |tx| {
-                let free = |lane: &str| lock(&lanes).free(lane);
-                claim(tx, &name, now, places, oldest_first, &free)
+                let room = |lane: &str| lock(&lanes).room(lane);
+                claim_within(tx, &name, now, places, oldest_first, &room)
             })
             .await
     }
 
+    fn place(&self, job: Job) -> Place {
+        lock(&self.lanes).begin_job(&job);
+        Place {
+            lanes: Arc::clone(&self.lanes),
+            job: Arc::new(job),
+            is_lane_up: true,
+        }
+    }
+
     /// Runs a job, then its follow-up job, and so on.
-    async fn run_jobs(self, mut job: Job, crew: String, shutdown: Shutdown) -> JobEnd {
+    async fn run_jobs(self, mut place: Place, crew: String, shutdown: Shutdown) {
         loop {
-            let (ended, next) = self.run_job(job, &crew, &shutdown).await;
-            let Some(next) = next else { return ended };
-            let (lane, succeeded) = ended;
-            self.lanes().end(&lane, succeeded);
-            self.lanes().begin(&next.lane);
-            job = next;
-        }
-    }
-
-    /// Attempts a job and records the result, waiting out any database outage. Also returns the follow-up job, if there is one.
-    async fn run_job(&self, job: Job, crew: &str, shutdown: &Shutdown) -> (JobEnd, Option<Job>) {
-        let result = if job.expires_at > self.clock.now() {
-            match AssertUnwindSafe(self.handler.attempt(&job)).catch_unwind().await {
-                Ok(result) => Some(result),
-                Err(_) => return (self.fail(job).await, None),
+            let run = Run {
+                db: &self.db,
+                handler: &self.handler,
+                clock: &self.clock,
+                shutdown: &shutdown,
+                job: &place.job,
+                turn: self.isolation.admit(&self.db, &place.job).await,
+                follow_up_claim: format!("{crew}/after {}", place.job.id),
+            };
+            let Some(recorded) = run.complete().await else { return };
+            place.is_lane_up = recorded.is_lane_up;
+            let Some(next) = recorded.follow_up else { return };
+            if recorded.has_others {
+                self.wake.notify_one();
             }
-        } else {
-            None
-        };
-        let lane = job.lane.clone();
-        let tried = Arc::new((job, result));
-        let name = format!("{crew}/after {}", tried.0.id);
-        let recorded = self
-            .insist(|now| {
-                let (worker, tried, name) = (self.clone(), Arc::clone(&tried), name.clone());
-                let goes_on = !shutdown.is_stopping();
-                self.db.write(move |tx| {
-                    let (settled, next) = worker.handler.record_with_next(tx, &tried.0, tried.1.as_ref(), now)?;
-                    let following = match next.id.filter(|_| goes_on) {
-                        Some(id) => claim_one(tx, &name, now, &id)?,
-                        None => None,
-                    };
-                    Ok((settled, following, next.has_others))
-                })
-            })
-            .await;
-        let Some((settled, next, has_others)) = recorded else {
-            // An earlier try may have committed and lost its reply. Nobody runs the follow-up job that it claimed, so requeue it.
-            self.insist(|_| {
-                let name = name.clone();
-                self.db.write(move |tx| Ok(return_jobs(tx, &name)?))
-            })
-            .await;
-            return ((lane, false), None);
-        };
-        self.handler.recorded(&tried.0);
-        if next.is_some() && has_others {
-            self.wake.notify_one();
-        }
-        ((lane, settled == Settled::Done), next)
-    }
-
-    /// Settles a job whose handler panicked. The panic itself was logged.
-    async fn fail(&self, job: Job) -> JobEnd {
-        let lane = job.lane.clone();
-        let job = Arc::new(job);
-        self.insist(|now| {
-            let job = Arc::clone(&job);
-            self.db.write(move |tx| {
-                let outcome = Outcome::Failed {
-                    error: "the program failed; its log says more".to_owned(),
-                    repeats_max: None,
-                    pause: None,
-                };
-                settle(tx, &job, &outcome, now)
-            })
-        })
-        .await;
-        (lane, false)
-    }
-
-    /// Settles a job, and repeats that while the database fails. Returns `None` if the job was cancelled or taken over.
-    async fn insist<F, T>(&self, write: impl Fn(i64) -> F) -> Option<T>
-    where
-        F: Future<Output = Result<T, SettleError>>,
-    {
-        loop {
-            match write(self.clock.now()).await {
-                Ok(settled) => return Some(settled),
-                Err(SettleError::Lost) => return None,
-                Err(SettleError::Db(error)) => {
-                    tracing::warn!(%error, "a result waits for the database");
-                    tokio::time::sleep(DATABASE_PAUSE).await;
-                }
-            }
+            place = self.place(next);
         }
     }
+}
 
-    fn end(&self, ended: Result<JobEnd, tokio::task::JoinError>) {
-        match ended {
-            Ok((lane, succeeded)) => self.lanes().end(&lane, succeeded),
-            Err(error) => tracing::error!(%error, "the result of a job was not recorded"),
-        }
-    }
-
-    fn lanes(&self) -> MutexGuard<'_, Lanes> {
-        lock(&self.lanes)
+fn log_panic(ended: Result<(), tokio::task::JoinError>) {
+    if let Err(error) = ended {
+        tracing::error!(%error, "the task of a job failed");
     }
 }
 

@@ -56,6 +56,18 @@ pub fn try_to_empty_log(connection: &Connection) -> rusqlite::Result<bool> {
     Ok(!is_busy?)
 }
 
+/// Closes the last connection to a healthy database: all data goes into the database file, and SQLite deletes its log. Returns
+/// false if a reader prevented that.
+///
+/// # Errors
+/// What SQLite says. The log then keeps its content.
+pub fn close_whole(connection: Connection) -> rusqlite::Result<bool> {
+    let is_busy: bool = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0))?;
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, is_busy)?;
+    connection.close().map_err(|(_, error)| error)?;
+    Ok(!is_busy)
+}
+
 /// Whether SQLite failed to sync a file. Everything written since the last successful sync may then be lost, even if later syncs succeed.
 #[must_use]
 pub fn is_failed_sync(error: &rusqlite::Error) -> bool {

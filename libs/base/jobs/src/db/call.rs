@@ -1,5 +1,7 @@
 //! A queued transaction with its types erased, so that the engines are compiled once and not for each result type.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use tokio::sync::oneshot;
 
 use super::{DbError, Transaction};
@@ -8,6 +10,9 @@ use super::{DbError, Transaction};
 pub(super) trait Call: Send {
     /// Runs the work. Returns false if its changes must be undone.
     fn run(&mut self, tx: &mut dyn Transaction) -> bool;
+
+    /// Discards the result of the last run.
+    fn discard(&mut self);
 
     /// Sends the caller the result of the last run, or the error that prevented the commit.
     fn end(self: Box<Self>, committed: Result<(), DbError>);
@@ -26,7 +31,14 @@ where
     E: From<DbError> + Send,
 {
     fn run(&mut self, tx: &mut dyn Transaction) -> bool {
-        self.result.insert((self.work)(tx)).is_ok()
+        // A panic fails this call and nothing else. Its message is already logged.
+        let panicked = |_| Err(DbError::Unexpected("the transaction panicked".to_owned()).into());
+        let result = catch_unwind(AssertUnwindSafe(|| (self.work)(tx))).unwrap_or_else(panicked);
+        self.result.insert(result).is_ok()
+    }
+
+    fn discard(&mut self) {
+        self.result = None;
     }
 
     fn end(self: Box<Self>, committed: Result<(), DbError>) {

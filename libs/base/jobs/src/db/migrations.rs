@@ -1,9 +1,15 @@
 //! Numbered steps that create and change the tables of a database.
 //!
 //! A released step never changes. A program runs the steps that its database does not have yet, and refuses a database
-//! that has more steps than it knows.
+//! that has more steps than it knows. The queue's tables have steps and a version of their own, which follow those of the service.
 
 use super::{DbError, Transaction, Value};
+use crate::tables::{TABLES, UPGRADES};
+
+/// The table with the number of the service's steps.
+const SERVICE_VERSION: &str = "schema_version";
+/// The table with the number of the queue's steps.
+const QUEUE_VERSION: &str = "jobs_version";
 
 /// The migration steps of a service, numbered from 1. A step is split into statements at every semicolon, so it must have no others.
 #[derive(Debug, Clone, Copy)]
@@ -27,19 +33,47 @@ pub enum MigrationError {
 
 impl Migrations {
     /// Runs the missing steps. The caller ensures that nobody else does so at the same time.
-    pub(super) fn run(self, tx: &mut dyn Transaction) -> Result<(), MigrationError> {
+    ///
+    /// # Errors
+    /// The tables are newer than this program, or a step failed.
+    pub fn run(self, tx: &mut dyn Transaction) -> Result<(), MigrationError> {
+        let found = self.run_missing(tx, SERVICE_VERSION)?;
+        if self.has_queue() {
+            if found == 0 {
+                // The queue's tables were just created, whatever version an earlier set of them had.
+                tx.execute(&format!("DROP TABLE IF EXISTS {QUEUE_VERSION}"), &[])?;
+            }
+            UPGRADES.run_missing(tx, QUEUE_VERSION)?;
+        }
+        Ok(())
+    }
+
+    /// Whether no step is missing. It only reads, and fails if there are no tables yet.
+    pub(super) fn are_done(self, tx: &mut dyn Transaction) -> Result<bool, DbError> {
+        Ok(version(tx, SERVICE_VERSION)? == self.count()
+            && (!self.has_queue() || version(tx, QUEUE_VERSION)? == UPGRADES.count()))
+    }
+
+    fn has_queue(self) -> bool {
+        self.0.contains(&TABLES)
+    }
+
+    fn count(self) -> i64 {
+        i64::try_from(self.0.len()).unwrap_or(i64::MAX)
+    }
+
+    /// Runs the steps after the version in `table`, and returns that version.
+    fn run_missing(self, tx: &mut dyn Transaction, table: &str) -> Result<i64, MigrationError> {
         tx.execute(
-            "CREATE TABLE IF NOT EXISTS schema_version (version BIGINT NOT NULL)",
+            &format!("CREATE TABLE IF NOT EXISTS {table} (version BIGINT NOT NULL)"),
             &[],
         )?;
-        let rows = tx.query("SELECT version FROM schema_version", &[])?;
-        let found: i64 = rows.first().map_or(Ok(0), |row| row.get(0))?;
-        let known = i64::try_from(self.0.len()).unwrap_or(i64::MAX);
+        let (found, known) = (version(tx, table)?, self.count());
         if found > known {
             return Err(MigrationError::Newer { found, known });
         }
         if found == known {
-            return Ok(());
+            return Ok(found);
         }
         let missing = self.0.iter().skip(usize::try_from(found).unwrap_or(0));
         for statement in missing
@@ -48,8 +82,13 @@ impl Migrations {
         {
             tx.execute(statement, &[])?;
         }
-        tx.execute("DELETE FROM schema_version", &[])?;
-        tx.execute("INSERT INTO schema_version VALUES ($1)", &[Value::from(known)])?;
-        Ok(())
+        tx.execute(&format!("DELETE FROM {table}"), &[])?;
+        tx.execute(&format!("INSERT INTO {table} VALUES ($1)"), &[Value::from(known)])?;
+        Ok(found)
     }
+}
+
+fn version(tx: &mut dyn Transaction, table: &str) -> Result<i64, DbError> {
+    let rows = tx.query(&format!("SELECT version FROM {table}"), &[])?;
+    rows.first().map_or(Ok(0), |row| row.get(0))
 }

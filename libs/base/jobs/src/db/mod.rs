@@ -7,42 +7,39 @@
 //! for the network.
 
 mod call;
+mod error;
+mod hold;
 mod migrations;
 mod postgres;
 mod sqlite;
+mod under_way;
 mod value;
+mod watch;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustls::ClientConfig;
-use tokio::sync::Semaphore;
+use tokio::sync::{RwLock, Semaphore};
 
 use self::call::{Call, call};
+pub use self::error::DbError;
+pub use self::hold::Hold;
 pub use self::migrations::{MigrationError, Migrations};
 use self::postgres::Postgres;
 pub use self::postgres::{URL_FORM, check_url};
 use self::sqlite::Sqlite;
+pub(crate) use self::under_way::UnderWay;
 pub use self::value::{Column, Row, Value};
 
 /// How long [`Database::scrub`] waits for readers to release the write-ahead log, and the pause between its tries.
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(30);
 const SCRUB_PAUSE: Duration = Duration::from_millis(20);
-
-/// Why a transaction failed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum DbError {
-    /// The transaction conflicted with another one, or a row with the same key exists.
-    #[error("another transaction was in the way: {0}")]
-    Conflict(String),
-    /// The database cannot be used now: it cannot be reached, or its disk is full.
-    #[error("the database cannot be used: {0}")]
-    Unavailable(String),
-    /// The database refused a statement, or its answer was not understood.
-    #[error("unexpected answer of the database: {0}")]
-    Unexpected(String),
-}
+/// How long [`Database::close`] waits for transactions and for the copy of the log.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Most concurrent snapshots.
+const SNAPSHOTS: usize = 2;
 
 /// An open transaction.
 pub trait Transaction {
@@ -90,24 +87,32 @@ pub trait Transaction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Access {
     Read,
+    /// A long read that runs once.
+    Snapshot,
     Write,
+    /// A write that records the result of a job, and so waits for a [`Hold`].
+    Record,
 }
 
 /// Runs `work` on a blocking thread once a permit is free. The work holds the permit until it ends, even if the caller gives up.
-async fn block(places: &Arc<Semaphore>, work: impl FnOnce() + Send + 'static) {
-    let Ok(place) = Arc::clone(places).acquire_owned().await else {
-        return;
-    };
+/// Returns `None` if it panics.
+async fn block<T: Send + 'static>(places: &Arc<Semaphore>, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    let place = Arc::clone(places).acquire_owned().await.ok()?;
     let run = move || {
-        work();
+        let result = work();
         drop(place);
+        result
     };
-    drop(tokio::task::spawn_blocking(run).await);
+    tokio::task::spawn_blocking(run).await.ok()
 }
 
 /// A database. Clones share it.
 #[derive(Debug, Clone)]
-pub struct Database(Engine);
+pub struct Database {
+    engine: Engine,
+    /// Locked shared while this process records a result, and exclusively by a [`Hold`].
+    results: Arc<RwLock<()>>,
+}
 
 #[derive(Debug, Clone)]
 enum Engine {
@@ -116,6 +121,13 @@ enum Engine {
 }
 
 impl Database {
+    fn new(engine: Engine) -> Self {
+        Self {
+            engine,
+            results: Arc::default(),
+        }
+    }
+
     /// Opens an SQLite file, and creates it if it is missing. Only one process may use it.
     ///
     /// # Errors
@@ -123,11 +135,11 @@ impl Database {
     pub async fn sqlite(path: &Path, tables: Migrations) -> anyhow::Result<Self> {
         let path = path.to_owned();
         let opened = tokio::task::spawn_blocking(move || Sqlite::open(&path, tables)).await??;
-        Ok(Self(Engine::Sqlite(opened)))
+        Ok(Self::new(Engine::Sqlite(opened)))
     }
 
-    /// Uses a PostgreSQL server, which any number of processes may share. The tables are in the schema `schema`. With
-    /// `?sslmode=require` in the URL, connections are encrypted, and the server needs a certificate that `tls` trusts.
+    /// Uses a PostgreSQL server, which any number of processes may share. The tables are in the schema `schema`. [`URL_FORM`]
+    /// describes the URL. Unless it has an `sslrootcert`, an encrypted connection needs a certificate that `tls` trusts.
     ///
     /// # Errors
     /// The URL cannot be used, the server cannot be reached, or its tables are newer than this program.
@@ -140,7 +152,7 @@ impl Database {
         let server = Postgres::new(url, schema, tls)?;
         let migrating = server.clone();
         tokio::task::spawn_blocking(move || migrating.migrate(tables)).await??;
-        Ok(Self(Engine::Postgres(server)))
+        Ok(Self::new(Engine::Postgres(server)))
     }
 
     /// Runs `work` in one transaction, and again after a conflict or a broken connection. So `work` must have no effect
@@ -148,7 +160,8 @@ impl Database {
     /// `work` must therefore first check whether its own rows already exist.
     ///
     /// # Errors
-    /// The error of `work`, after which nothing is changed, or the error of the database.
+    /// The error of `work`, after which nothing is changed, or the error of the database. If a commit may have taken effect
+    /// and no retry succeeded, the error is [`DbError::OutcomeUnknown`].
     pub async fn write<T, E>(
         &self,
         work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
@@ -175,6 +188,41 @@ impl Database {
         self.run(work, Access::Read).await
     }
 
+    /// Like [`read`](Self::read), for work that takes long or has effects elsewhere, such as a backup. It runs once and has no
+    /// timeout. What it sees is fixed before it starts.
+    ///
+    /// # Errors
+    /// The error of `work` or of the database.
+    pub async fn snapshot<T, E>(
+        &self,
+        work: impl FnOnce(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<DbError> + Send + 'static,
+    {
+        let mut work = Some(work);
+        let once = move |tx: &mut dyn Transaction| {
+            // Both databases take their snapshot at the first read.
+            tx.query("SELECT version FROM schema_version", &[])?;
+            work.take().expect("a snapshot is never retried")(tx)
+        };
+        self.run(once, Access::Snapshot).await
+    }
+
+    /// Like [`write`](Self::write), but waits while results are on [`Hold`].
+    pub(crate) async fn record<T, E>(
+        &self,
+        work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<DbError> + Send + 'static,
+    {
+        let _recording = self.results.read().await;
+        self.run(work, Access::Record).await
+    }
+
     async fn run<T, E>(
         &self,
         work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
@@ -185,14 +233,13 @@ impl Database {
         E: From<DbError> + Send + 'static,
     {
         let (call, result) = call(work);
+        let _counted = UnderWay::begin();
         self.start(call, access).await;
-        result
-            .await
-            .unwrap_or_else(|_| Err(DbError::Unavailable("it is closed".to_owned()).into()))
+        result.await.unwrap_or_else(|_| Err(DbError::closed().into()))
     }
 
     async fn start(&self, call: Box<dyn Call>, access: Access) {
-        match &self.0 {
+        match &self.engine {
             Engine::Sqlite(sqlite) => sqlite.start(call, access).await,
             Engine::Postgres(postgres) => postgres.start(call, access).await,
         }
@@ -202,25 +249,43 @@ impl Database {
     /// files only its administrator can rewrite.
     ///
     /// # Errors
-    /// The database failed, or readers held the write-ahead log for too long to empty it.
+    /// [`DbError::OutcomeUnknown`] if the database failed, or readers held the write-ahead log for too long to empty it: the
+    /// rows are deleted, but their content may still be in the files.
     pub async fn scrub(&self) -> Result<(), DbError> {
-        let Engine::Sqlite(sqlite) = &self.0 else { return Ok(()) };
+        let Engine::Sqlite(sqlite) = &self.engine else {
+            return Ok(());
+        };
+        let unfinished = |why: &dyn std::fmt::Display| {
+            DbError::OutcomeUnknown(format!("deleted data may still be in the log: {why}"))
+        };
         sqlite.empty_log();
         let begun = Instant::now();
         while sqlite.has_to_empty_log() {
             if begun.elapsed() > SCRUB_TIMEOUT {
-                return Err(DbError::Unavailable("its log still has what was deleted".to_owned()));
+                return Err(unfinished(&"a reader is using it"));
             }
             // The log is emptied after a commit.
-            self.write::<_, DbError>(|_| Ok(())).await?;
+            let committed = self.write::<_, DbError>(|_| Ok(())).await;
+            committed.map_err(|error| unfinished(&error))?;
             tokio::time::sleep(SCRUB_PAUSE).await;
         }
         Ok(())
     }
 
+    /// Closes an SQLite database for all clones, and leaves all its data in its one file. A failure is logged and loses nothing:
+    /// the `-wal` file then stays beside it. PostgreSQL needs no closing.
+    pub async fn close(&self) {
+        let Engine::Sqlite(sqlite) = &self.engine else { return };
+        let closed = tokio::time::timeout(CLOSE_TIMEOUT, sqlite.close()).await;
+        let in_use = |_| Err(DbError::Unavailable("a transaction has not ended".to_owned()));
+        if let Err(error) = closed.unwrap_or_else(in_use) {
+            tracing::error!(%error, "the database was not closed; keep its -wal file, which holds part of the data");
+        }
+    }
+
     /// Whether other processes may use the same tables.
     #[must_use]
     pub fn is_shared(&self) -> bool {
-        matches!(self.0, Engine::Postgres(_))
+        matches!(self.engine, Engine::Postgres(_))
     }
 }

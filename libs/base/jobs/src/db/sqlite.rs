@@ -9,16 +9,15 @@
 
 use std::fs::File;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ErrorCode, OpenFlags, ToSql};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::{Access, Call, DbError, MigrationError, Migrations, Row, Transaction, Value, block};
+use super::{Access, Call, DbError, MigrationError, Migrations, Row, SNAPSHOTS, Transaction, Value, block, call};
 
 /// `PRAGMA application_id` of our files: "DDJB".
 const APPLICATION_ID: i32 = 0x4444_4A42;
@@ -74,15 +73,21 @@ pub(super) struct Sqlite {
     writer: mpsc::Sender<Box<dyn Call>>,
     /// The writer empties the log after its next commit.
     empties_log: Arc<AtomicBool>,
+    close_request: Arc<CloseRequest>,
     readers: Arc<Readers>,
 }
+
+/// Once this is set, the writer closes the database after its next commit and reports the result here.
+type CloseRequest = Mutex<Option<oneshot::Sender<Result<(), DbError>>>>;
 
 /// The pool of read connections. Each read holds the lock shared; closing all connections holds it exclusively.
 #[derive(Debug)]
 struct Readers {
     path: PathBuf,
     places: Arc<Semaphore>,
+    snapshot_places: Arc<Semaphore>,
     idle: RwLock<Mutex<Vec<Connection>>>,
+    is_closed: AtomicBool,
 }
 
 impl Sqlite {
@@ -119,11 +124,15 @@ impl Sqlite {
         let readers = Arc::new(Readers {
             path: path.to_owned(),
             places: Arc::new(Semaphore::new(READERS)),
+            snapshot_places: Arc::new(Semaphore::new(SNAPSHOTS)),
             idle: RwLock::default(),
+            is_closed: AtomicBool::new(false),
         });
         let (writer, queue) = mpsc::channel(QUEUE_MAX);
         let empties_log = Arc::new(AtomicBool::new(false));
+        let close_request = Arc::<CloseRequest>::default();
         let thread = Writer {
+            close_request: Arc::clone(&close_request),
             connection: Some(connection),
             empties_log: Arc::clone(&empties_log),
             log_pages,
@@ -137,6 +146,7 @@ impl Sqlite {
         Ok(Self {
             writer,
             empties_log,
+            close_request,
             readers,
         })
     }
@@ -149,22 +159,42 @@ impl Sqlite {
         self.empties_log.load(Ordering::Relaxed)
     }
 
+    /// Commits what is queued, closes all connections and releases the file. A second call does nothing.
+    pub(super) async fn close(&self) -> Result<(), DbError> {
+        if self.readers.is_closed.swap(true, Ordering::Relaxed) {
+            return Ok(());
+        }
+        let (report, closed) = oneshot::channel();
+        let (request, mut report) = (Arc::clone(&self.close_request), Some(report));
+        // The request passes through the queue, so that it comes after the writes that wait there.
+        let (ask, asked) = call(move |_| {
+            *request.lock().unwrap_or_else(PoisonError::into_inner) = report.take();
+            Ok::<(), DbError>(())
+        });
+        self.start(ask, Access::Write).await;
+        asked.await.map_err(|_| DbError::closed())??;
+        closed.await.map_err(|_| DbError::closed())?
+    }
+
     /// Queues a write for the writer thread, or runs a read on a read connection.
     pub(super) async fn start(&self, call: Box<dyn Call>, access: Access) {
-        match access {
-            // The writer has ended only if it panicked. The caller learns of it, because the call is dropped.
-            Access::Write => drop(self.writer.send(call).await),
-            Access::Read => {
-                let readers = Arc::clone(&self.readers);
-                block(&self.readers.places, move || readers.run(call)).await;
-            }
-        }
+        let places = match access {
+            // If the writer has ended, the caller learns of it because the call is dropped.
+            Access::Write | Access::Record => return drop(self.writer.send(call).await),
+            Access::Read => &self.readers.places,
+            Access::Snapshot => &self.readers.snapshot_places,
+        };
+        let readers = Arc::clone(&self.readers);
+        block(places, move || readers.run(call)).await;
     }
 }
 
 impl Readers {
     fn run(&self, mut call: Box<dyn Call>) {
         let idle = self.idle.read().unwrap_or_else(PoisonError::into_inner);
+        if self.is_closed.load(Ordering::Relaxed) {
+            return call.end(Err(DbError::closed()));
+        }
         let connection = idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
         let read = || {
             let connection = connection.map_or_else(|| open_reader(&self.path), Ok)?;
@@ -185,6 +215,7 @@ struct Writer {
     /// None after a failed sync, until the database is open again.
     connection: Option<Connection>,
     empties_log: Arc<AtomicBool>,
+    close_request: Arc<CloseRequest>,
     /// Length of the log after the last commit.
     log_pages: Arc<AtomicU32>,
     readers: Arc<Readers>,
@@ -202,29 +233,55 @@ impl Writer {
             for call in calls.drain(..) {
                 call.end(committed.clone());
             }
+            let close_request = self.close_request.lock().unwrap_or_else(PoisonError::into_inner).take();
+            if let Some(report) = close_request {
+                // A caller that has given up needs no result.
+                let _ = report.send(self.close());
+                return;
+            }
             self.checkpoint();
         }
     }
 
+    /// Moves the log into the database. The lock on the file ends with the writer.
+    fn close(mut self) -> Result<(), DbError> {
+        let connection = self.take_connection()?;
+        let idle = self.readers.idle.write().unwrap_or_else(PoisonError::into_inner);
+        idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        match sqlite::close_whole(connection) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(DbError::Unavailable("another program is reading it".to_owned())),
+            Err(error) => Err(db_error(&error)),
+        }
+    }
+
+    fn take_connection(&mut self) -> Result<Connection, DbError> {
+        self.connection.take().map_or_else(|| self.reopen(), Ok)
+    }
+
     /// Runs the calls and commits them together. An error fails all of them.
     fn commit(&mut self, calls: &mut [Box<dyn Call>]) -> Result<(), DbError> {
-        let connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => self.reopen()?,
-        };
-        let result = commit_together(&connection, calls);
-        match &result {
-            Err(error) if sqlite::is_failed_sync(error) => drop(connection),
-            Err(_) => {
-                // SQLite has ended the transaction itself after some errors.
-                if !connection.is_autocommit() {
-                    drop(connection.execute_batch("ROLLBACK"));
-                }
-                self.connection = Some(connection);
+        let connection = self.take_connection()?;
+        let ran = run_together(&connection, calls);
+        let is_committing = ran.is_ok();
+        let result = ran.and_then(|()| Ok(connection.execute_batch("COMMIT")?));
+        if !matches!(&result, Err(Failure::Sqlite(error)) if sqlite::is_failed_sync(error)) {
+            // SQLite has ended the transaction itself after some errors.
+            if !connection.is_autocommit() {
+                drop(connection.execute_batch("ROLLBACK"));
             }
-            Ok(()) => self.connection = Some(connection),
+            self.connection = Some(connection);
         }
-        result.map_err(|error| db_error(&error))
+        result.map_err(|failure| match &failure {
+            Failure::RolledBack => DbError::Unavailable(failure.to_string()),
+            // The commit may be in the log all the same.
+            Failure::Sqlite(error)
+                if is_committing && error.sqlite_error_code() == Some(ErrorCode::SystemIoFailure) =>
+            {
+                DbError::OutcomeUnknown(error.to_string())
+            }
+            Failure::Sqlite(error) => db_error(error),
+        })
     }
 
     /// Copies a long log into the database, so that the next commit starts the log again.
@@ -264,18 +321,32 @@ impl Writer {
     }
 }
 
-fn commit_together(connection: &Connection, calls: &mut [Box<dyn Call>]) -> rusqlite::Result<()> {
-    connection.execute_batch("BEGIN IMMEDIATE")?;
+/// Begins a transaction and runs each call in a savepoint.
+fn run_together(connection: &Connection, calls: &mut [Box<dyn Call>]) -> Result<(), Failure> {
+    let execute = |sql: &str| connection.prepare_cached(sql)?.execute([]);
+    execute("BEGIN IMMEDIATE")?;
     for call in calls {
-        connection.prepare_cached("SAVEPOINT work")?.execute([])?;
-        // A panic fails this call but must not end the writer. Its message is already logged.
-        let run = AssertUnwindSafe(|| call.run(&mut Open(connection)));
-        if !catch_unwind(run).unwrap_or(false) {
-            connection.prepare_cached("ROLLBACK TO work")?.execute([])?;
+        execute("SAVEPOINT work")?;
+        let succeeded = call.run(&mut Open(connection));
+        if connection.is_autocommit() {
+            return Err(Failure::RolledBack);
         }
-        connection.prepare_cached("RELEASE work")?.execute([])?;
+        if !succeeded {
+            execute("ROLLBACK TO work")?;
+        }
+        execute("RELEASE work")?;
     }
-    connection.execute_batch("COMMIT")
+    Ok(())
+}
+
+/// Why calls that run together were not committed.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    /// After some errors of one call, such as a full disk, SQLite undoes the others too. They can be retried.
+    #[error("a failed statement rolled back the whole commit")]
+    RolledBack,
+    #[error(transparent)]
+    Sqlite(#[from] rusqlite::Error),
 }
 
 fn open_writer(path: &Path, log_pages: &Arc<AtomicU32>) -> rusqlite::Result<Connection> {

@@ -2,8 +2,9 @@
 
 use jobs::db::{Migrations, Value};
 use jobs::{Database, DbError, Transaction};
+use service::{Shutdown, Tasks};
 
-use super::{Server, TABLES, each_kind, postgres, results};
+use super::{Server, TABLES, each_kind, eventually, open, postgres, results};
 
 fn add(tx: &mut dyn Transaction, job: &str) -> Result<(), DbError> {
     tx.execute("INSERT INTO results VALUES ($1, $2)", &[job.into(), 1.into()])
@@ -176,4 +177,52 @@ async fn files_that_are_not_ours_are_left_alone() {
         error.contains("DATABASE_URL") && error.contains("postgres://"),
         "{error}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_closed_database_is_whole_in_its_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let [file, log, copy] = ["jobs.db", "jobs.db-wal", "copy.db"].map(|name| dir.path().join(name));
+    let db = Database::sqlite(&file, TABLES).await.unwrap();
+    db.write(|tx| add(tx, "kept")).await.unwrap();
+    assert_eq!(db.read(results).await.unwrap().len(), 1, "a reader is open too");
+    db.close().await;
+    assert!(db.read(results).await.unwrap_err().is_transient());
+    assert!(db.write(|tx| add(tx, "late")).await.unwrap_err().is_transient());
+    assert!(!log.exists());
+    std::fs::copy(&file, &copy).unwrap();
+    for path in [file, copy] {
+        let db = open(path.to_str().unwrap()).await;
+        assert_eq!(db.read(results).await.unwrap(), [("kept".to_owned(), 1)]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scrub_that_fails_has_an_unknown_outcome() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = Database::sqlite(&dir.path().join("jobs.db"), TABLES).await.unwrap();
+    db.close().await;
+    assert!(matches!(db.scrub().await, Err(DbError::OutcomeUnknown(_))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stuck_write_shows_in_the_readiness() {
+    let check = |fresh: super::Fresh| async move {
+        let (db, tasks) = (fresh.db.clone(), Tasks::new(Shutdown::new()));
+        db.watch(&tasks);
+        eventually("ready", async || tasks.readiness().is_ready()).await;
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let stuck = tokio::spawn(async move { db.write::<_, DbError>(move |_| Ok(released.recv())).await });
+        let is_reported = async || {
+            let report = &tasks.readiness().checks["database"];
+            !report.ok && report.error.as_ref().is_some_and(|error| error.contains("stuck"))
+        };
+        eventually("not ready", is_reported).await;
+        drop(release);
+        stuck.await.unwrap().unwrap().unwrap_err();
+        eventually("ready again", async || tasks.readiness().is_ready()).await;
+        tasks.stop().await;
+        drop(fresh);
+    };
+    futures_util::future::join_all(each_kind().await.into_iter().map(check)).await;
 }

@@ -4,9 +4,14 @@
 
 mod crashes;
 mod database;
+mod holds;
+mod poison;
+mod postgres;
 mod queue;
 mod tls;
 mod worker;
+
+use std::time::{Duration, Instant};
 
 use jobs::db::Migrations;
 use jobs::testing::Server;
@@ -20,9 +25,14 @@ const TABLES: Migrations = Migrations(&[
     "CREATE TABLE results (job TEXT NOT NULL, run BIGINT NOT NULL)",
 ]);
 
+/// How long a test waits for a condition.
+const DEADLINE: Duration = Duration::from_secs(90);
+
 /// An empty database for one test.
 struct Fresh {
     db: Database,
+    /// The path of the file, or the URL.
+    address: String,
     /// Deleted with the test.
     _dir: TempDir,
 }
@@ -30,16 +40,48 @@ struct Fresh {
 /// An empty database of each kind.
 async fn each_kind() -> Vec<Fresh> {
     let dir = tempfile::tempdir().unwrap();
-    let sqlite = Database::sqlite(&dir.path().join("jobs.db"), TABLES).await.unwrap();
-    let mut fresh = vec![Fresh { db: sqlite, _dir: dir }];
+    let address = dir.path().join("jobs.db").to_str().unwrap().to_owned();
+    let mut fresh = vec![Fresh {
+        db: open(&address).await,
+        address,
+        _dir: dir,
+    }];
     if let Some(server) = Server::shared() {
         let url = server.new_database();
         fresh.push(Fresh {
-            db: postgres(&url, TABLES).await.unwrap(),
+            db: open(&url).await,
+            address: url,
             _dir: tempfile::tempdir().unwrap(),
         });
     }
     fresh
+}
+
+/// Opens the database at a [`Fresh::address`].
+async fn open(address: &str) -> Database {
+    if address.starts_with("postgres://") {
+        postgres(address, TABLES).await.unwrap()
+    } else {
+        Database::sqlite(address.as_ref(), TABLES).await.unwrap()
+    }
+}
+
+async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let begun = Instant::now();
+    while !holds().await {
+        assert!(begun.elapsed() < DEADLINE, "not in time: {what}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+async fn execute(db: &Database, sql: &'static str) {
+    db.write(move |tx| tx.execute(sql, &[])).await.unwrap();
+}
+
+/// The first value of a query.
+async fn value<T: jobs::db::Column>(db: &Database, sql: &'static str) -> T {
+    let rows = db.read(move |tx| tx.query(sql, &[])).await.unwrap();
+    rows[0].get(0).unwrap()
 }
 
 /// The tables in a PostgreSQL database. Certificates are those that browsers trust.

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use jobs::claim::{Claimed, claim};
-use jobs::queue::{NewJob, Outcome, SettleError, Settled, cancel, delete, enqueue, enqueue_again, replay, settle};
+use jobs::queue::{
+    LaneHealth, NewJob, Outcome, SettleError, Settled, cancel, delete, enqueue, enqueue_again, replay, settle,
+    settle_with_lane,
+};
 use jobs::{Database, Job, Priority};
 
 use super::each_kind;
@@ -170,18 +173,62 @@ async fn a_repeated_claim_finds_the_jobs_of_the_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn five_failures_in_a_row_pause_a_lane() {
+async fn rejected_jobs_do_not_pause_their_lane_and_come_after_fresh_ones() {
     for fresh in each_kind().await {
         let db = fresh.db;
-        for id in ["1", "2", "3", "4", "5", "6"] {
+        for id in ["1", "2", "3", "4", "5", "6", "7", "8"] {
             add(&db, id, "a", Priority::Normal, 0).await;
         }
-        let claimed = claim_at(&db, 0, 5, false).await;
-        for job in &claimed.jobs {
-            settle_at(&db, job, failed(Some(0)), 0).await.unwrap();
+        for job in &claim_at(&db, 0, 9, false).await.jobs {
+            settle_at(&db, job, failed(None), 0).await.unwrap();
         }
-        assert!(claim_at(&db, 40_000, 9, false).await.jobs.is_empty());
-        assert_eq!(claim_at(&db, 80_000, 9, false).await.jobs.len(), 1);
+        add(&db, "at once", "a", Priority::Normal, 1).await;
+        assert_eq!(ids(&claim_at(&db, 1, 9, false).await), ["at once"]);
+        add(&db, "younger", "a", Priority::Normal, 5_000).await;
+        add(&db, "youngest", "a", Priority::Normal, 5_001).await;
+        assert_eq!(ids(&claim_at(&db, 5_001, 1, false).await), ["younger"]);
+        let oldest = claim_at(&db, 5_001, 1, true).await;
+        assert_eq!(oldest.jobs[0].failures, 1, "retries are not starved");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trial_prefers_a_fresh_job_and_any_response_ends_the_pause() {
+    for fresh in each_kind().await {
+        let db = fresh.db;
+        add(&db, "slow", "a", Priority::Critical, 0).await;
+        let slow = claim_at(&db, 0, 9, false).await.jobs.remove(0);
+        let down = LaneHealth::Down { retry_after: None };
+        let timeout = db.write(move |tx| settle_with_lane(tx, &slow, &failed(Some(1)), down, 0));
+        timeout.await.unwrap();
+        add(&db, "first", "a", Priority::Low, 1).await;
+        add(&db, "second", "a", Priority::Low, 2).await;
+        assert!(claim_at(&db, 700, 9, false).await.jobs.is_empty(), "the lane pauses");
+        let trial = claim_at(&db, 2_000, 9, false).await;
+        assert_eq!(ids(&trial), ["first"]);
+        settle_at(&db, &trial.jobs[0], failed(None), 2_000).await.unwrap();
+        let rest = claim_at(&db, 2_000, 9, false).await;
+        assert_eq!(ids(&rest), ["slow", "second"]);
+        assert_eq!(rest.jobs[0].failures, 1, "the timeout was a try");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_released_tables_are_upgraded_with_their_jobs() {
+    for fresh in each_kind().await {
+        let db = fresh.db;
+        let as_released = |tx: &mut dyn jobs::Transaction| {
+            let drop = "DROP TABLE jobs; DROP TABLE lanes; DROP TABLE workers; DROP TABLE jobs_version;";
+            let rows = "INSERT INTO jobs VALUES ('failed', 'send', '{}', 'a', 2, 'waiting', 1, 99, 1, 1, 1000, NULL, NULL, '400');
+                        INSERT INTO jobs VALUES ('fresh', 'send', '{}', 'a', 2, 'waiting', 2, 99, 0, 0, 0, NULL, NULL, NULL);
+                        INSERT INTO lanes VALUES ('a', 1, 0)";
+            let script = [drop, jobs::queue::TABLES, rows].concat();
+            script.split(';').try_for_each(|sql| tx.execute(sql, &[]).map(|_| ()))
+        };
+        db.write(as_released).await.unwrap();
+        db.close().await;
+        let db = super::open(&fresh.address).await;
+        assert_eq!(ids(&claim_at(&db, 5, 9, false).await), ["fresh", "failed"]);
     }
 }
 

@@ -24,7 +24,7 @@ const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 async fn a_connection_is_encrypted_on_request_and_the_certificate_is_checked() {
     let Some(server) = Server::shared() else { return };
     let dir = tempfile::tempdir().unwrap();
-    let (certificate, key) = new_certificate(dir.path());
+    let (certificate, key) = new_certificate(dir.path(), "subjectAltName=IP:127.0.0.1");
     let address = encrypted(server.socket(), &certificate, &key).await;
     let plain = server.new_database();
     let name = plain.rsplit('/').next().unwrap();
@@ -41,11 +41,52 @@ async fn a_connection_is_encrypted_on_request_and_the_certificate_is_checked() {
     assert!(format!("{error:#}").contains("TLS"), "{error:#}");
 }
 
-/// A certificate for 127.0.0.1 that signs itself, and its key.
-fn new_certificate(dir: &Path) -> (PathBuf, PathBuf) {
+#[tokio::test(flavor = "multi_thread")]
+async fn sslmode_and_sslrootcert_choose_what_is_checked() {
+    let Some(server) = Server::shared() else { return };
+    let plain = server.new_database();
+    let name = plain.rsplit('/').next().unwrap();
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let right = new_certificate(dirs[0].path(), "subjectAltName=IP:127.0.0.1");
+    let misnamed = new_certificate(dirs[1].path(), "subjectAltName=DNS:db.example");
+    let authority = new_certificate(dirs[2].path(), "subjectAltName=IP:127.0.0.1\nbasicConstraints=CA:TRUE");
+    // What the server shows, the mode, `sslrootcert`, and whether that is accepted.
+    for (shown, mode, root, is_accepted) in [
+        (&right, "verify-full", Some(&right), true),
+        (&right, "verify-full", None, true),
+        (&right, "require", Some(&right), true),
+        (&right, "verify-full", Some(&misnamed), false),
+        (&right, "verify-ca", Some(&misnamed), false),
+        (&misnamed, "verify-ca", Some(&misnamed), true),
+        (&misnamed, "verify-ca", None, false),
+        (&misnamed, "verify-full", Some(&misnamed), false),
+        (&authority, "verify-full", Some(&authority), true),
+        (&authority, "verify-ca", Some(&right), false),
+    ] {
+        let address = encrypted(server.socket(), &shown.0, &shown.1).await;
+        let parameter = root.map(|root| format!("&sslrootcert={}", root.0.display()));
+        let url = format!(
+            "postgres://test@{address}/{name}?sslmode={mode}{}",
+            parameter.unwrap_or_default()
+        );
+        // The program's own authorities always accept the certificate, and `sslrootcert` replaces them.
+        let tls = client_config(Some(&shown.0)).unwrap();
+        match Database::postgres(&url, "shop", TABLES, tls).await {
+            Ok(_) => assert!(is_accepted, "{url}"),
+            Err(error) => assert!(
+                !is_accepted && error.to_string().contains("certificate"),
+                "{url}: {error}"
+            ),
+        }
+    }
+}
+
+/// A certificate that signs itself, and its key.
+fn new_certificate(dir: &Path, extensions: &str) -> (PathBuf, PathBuf) {
     let settings = dir.join("openssl.cnf");
-    let text = "[req]\ndistinguished_name=name\nx509_extensions=names\nprompt=no\n\
-                [name]\nCN=test\n[names]\nsubjectAltName=IP:127.0.0.1\n";
+    let text = format!(
+        "[req]\ndistinguished_name=name\nx509_extensions=names\nprompt=no\n[name]\nCN=test\n[names]\n{extensions}\n"
+    );
     std::fs::write(&settings, text).unwrap();
     let (certificate, key) = (dir.join("server.pem"), dir.join("server.key"));
     let made = Command::new("openssl")

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use jobs::queue::{NewJob, Outcome, SettleError, Settled, enqueue, settle};
@@ -12,19 +13,33 @@ use service::{Shutdown, Tasks};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::{each_kind, results};
+use super::{each_kind, eventually, execute, results, value};
 
 const DEADLINE: Duration = Duration::from_secs(30);
+/// An expiry that no test reaches.
+pub(super) const HOUR_MS: i64 = 3_600_000;
 
 /// Does what the job's kind says.
-struct Actor;
+#[derive(Default)]
+pub(super) struct Actor {
+    pub(super) attempts: AtomicUsize,
+    pub(super) records: AtomicUsize,
+}
 
 impl Handler for Actor {
     type Result = Outcome;
 
     fn attempt<'a>(&'a self, job: &'a Job) -> Pin<Box<dyn Future<Output = Outcome> + Send + 'a>> {
         Box::pin(async move {
+            self.attempts.fetch_add(1, Ordering::Relaxed);
             match job.kind.as_str() {
+                "reject" if job.run > 1 => std::future::pending().await,
+                "reject" => Outcome::Failed {
+                    error: "400".to_owned(),
+                    repeats_max: None,
+                    pause: Some(Duration::ZERO),
+                },
+                "always panic" => panic!("on purpose"),
                 "hang" => std::future::pending().await,
                 "panic" if job.run == 1 => panic!("on purpose"),
                 _ => Outcome::Done,
@@ -39,6 +54,12 @@ impl Handler for Actor {
         result: Option<&Outcome>,
         now: i64,
     ) -> Result<Settled, SettleError> {
+        self.records.fetch_add(1, Ordering::Relaxed);
+        match job.kind.as_str() {
+            "unrecordable" | "unabandonable" => drop(tx.execute("INSERT INTO nowhere VALUES (1)", &[])?),
+            "panic in record" => panic!("on purpose"),
+            _ => {}
+        }
         let expired = Outcome::Dead {
             error: "expired".to_owned(),
         };
@@ -48,16 +69,30 @@ impl Handler for Actor {
         )?;
         settle(tx, job, result.unwrap_or(&expired), now)
     }
+
+    fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+        assert_ne!(job.kind, "unabandonable", "on purpose");
+        tx.execute(
+            "INSERT INTO results VALUES ($1, 0)",
+            &[format!("{}: {reason}", job.id).into()],
+        )?;
+        let error = reason.to_owned();
+        settle(tx, job, &Outcome::Dead { error }, now)
+    }
 }
 
-async fn add(db: &Database, n: usize, kind: &'static str, expires_in_ms: i64) {
+pub(super) async fn add(db: &Database, n: usize, kind: &'static str, expires_in_ms: i64) {
+    add_to(db, kind, n, kind, expires_in_ms).await;
+}
+
+async fn add_to(db: &Database, lane: &'static str, n: usize, kind: &'static str, expires_in_ms: i64) {
     let now = now();
     db.write(move |tx| {
         let job = NewJob {
             id: &format!("{kind} {n}"),
             kind,
             body: "",
-            lane: kind,
+            lane,
             priority: Priority::Normal,
             due_at: now,
             expires_at: now + expires_in_ms,
@@ -74,14 +109,18 @@ fn now() -> i64 {
 
 /// Starts a worker of its own.
 fn start(db: &Database) -> (Tasks, Arc<Notify>) {
+    start_with(db, Arc::<Actor>::default())
+}
+
+pub(super) fn start_with(db: &Database, handler: Arc<impl Handler>) -> (Tasks, Arc<Notify>) {
     let tasks = Tasks::new(Shutdown::new());
     let wake = Arc::new(Notify::new());
-    let worker = Worker::new(db.clone(), Arc::new(Actor), Clock::system(), Arc::clone(&wake));
+    let worker = Worker::new(db.clone(), handler, Clock::system(), Arc::clone(&wake));
     tasks.spawn("jobs", DEADLINE, |beat, shutdown| worker.run(beat, shutdown));
     (tasks, wake)
 }
 
-async fn wait_for(db: &Database, count: usize) -> BTreeSet<String> {
+pub(super) async fn wait_for(db: &Database, count: usize) -> BTreeSet<String> {
     let begun = Instant::now();
     loop {
         let results = db.read(results).await.unwrap();
@@ -132,5 +171,71 @@ async fn two_workers_share_the_jobs() {
         for (tasks, _) in workers {
             tasks.stop().await;
         }
+    }
+}
+
+/// The retries hang, so they would fill the lane for good.
+#[tokio::test(flavor = "multi_thread")]
+async fn rejections_widen_a_lane_and_their_retries_leave_a_place_for_fresh_jobs() {
+    for fresh in each_kind().await {
+        let db = fresh.db;
+        for n in 0..30 {
+            add_to(&db, "shop", n, "reject", HOUR_MS).await;
+        }
+        let (tasks, wake) = start(&db);
+        let retries = "SELECT count(*) FROM jobs WHERE state = 'running' AND run > 1";
+        eventually("nine retries run", async || value::<i64>(&db, retries).await == 9).await;
+        add_to(&db, "shop", 0, "work", HOUR_MS).await;
+        wake.notify_one();
+        let is_done = async || db.read(results).await.unwrap().contains(&("work 0".to_owned(), 1));
+        eventually("the fresh job is done", is_done).await;
+        assert_eq!(value::<i64>(&db, retries).await, 9);
+        tasks.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_that_panic_or_cannot_be_recorded_become_dead_with_a_reason() {
+    for fresh in each_kind().await {
+        let db = fresh.db;
+        for kind in [
+            "always panic",
+            "panic in record",
+            "unabandonable",
+            "unrecordable",
+            "work",
+        ] {
+            add(&db, 0, kind, HOUR_MS).await;
+        }
+        let (tasks, _) = start(&db);
+        let dead = "SELECT count(*) FROM jobs WHERE state = 'dead' AND error LIKE '%log says%'";
+        eventually("four are dead", async || value::<i64>(&db, dead).await == 4).await;
+        let expected = [
+            "always panic 0: the program failed; its log says more",
+            "panic in record 0: its result could not be stored; the service's log says why",
+            "unrecordable 0: its result could not be stored; the service's log says why",
+            "work 0",
+        ];
+        assert_eq!(wait_for(&db, 4).await, expected.map(str::to_owned).into());
+        tasks.stop().await;
+    }
+}
+
+/// The errors of this outage look permanent, like those of a wrong password or of revoked privileges.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_of_the_database_is_no_try() {
+    for fresh in each_kind().await {
+        let (db, actor) = (fresh.db, Arc::<Actor>::default());
+        let hold = db.hold_results(Duration::from_mins(1)).await.unwrap();
+        add(&db, 0, "work", HOUR_MS).await;
+        let (tasks, _) = start_with(&db, Arc::clone(&actor));
+        eventually("it is attempted", async || actor.attempts.load(Ordering::Relaxed) == 1).await;
+        execute(&db, "ALTER TABLE jobs RENAME TO away").await;
+        drop(hold);
+        eventually("five failures", async || actor.records.load(Ordering::Relaxed) > 5).await;
+        execute(&db, "ALTER TABLE away RENAME TO jobs").await;
+        assert_eq!(wait_for(&db, 1).await, ["work 0".to_owned()].into());
+        assert_eq!(actor.attempts.load(Ordering::Relaxed), 1);
+        tasks.stop().await;
     }
 }

@@ -1,0 +1,30 @@
+//! Why a transaction failed.
+
+/// Why a transaction failed. The texts come from the database: they are for logs, not for clients.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DbError {
+    /// A constraint was violated, such as a unique key. Retries have not helped.
+    #[error("another transaction was in the way: {0}")]
+    Conflict(String),
+    /// The database cannot be used now: it cannot be reached, is busy or read-only, or its disk is full. Nothing was changed.
+    #[error("the database cannot be used: {0}")]
+    Unavailable(String),
+    /// The change may or may not have taken effect, for example because the reply to its commit was lost.
+    #[error("the database did not confirm the change: {0}")]
+    OutcomeUnknown(String),
+    /// The database refused a statement, or its answer was not understood.
+    #[error("unexpected answer of the database: {0}")]
+    Unexpected(String),
+}
+
+impl DbError {
+    /// Whether the same transaction may succeed later, without a repair.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Unavailable(_) | Self::OutcomeUnknown(_))
+    }
+
+    pub(super) fn closed() -> Self {
+        Self::Unavailable("it is closed".to_owned())
+    }
+}

@@ -1,0 +1,209 @@
+//! PostgreSQL: transactions run on blocking threads over a small connection pool.
+//!
+//! A transaction is retried after a broken connection or a conflict: a deadlock, or a row that another transaction inserted
+//! first. The retry sees that row. A server that has turned read-only is left for the next one that the URL names.
+
+mod connection;
+mod connector;
+mod errors;
+mod schema;
+mod tls;
+mod url;
+mod values;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::anyhow;
+use rustls::ClientConfig;
+use tokio::sync::Semaphore;
+
+use self::connection::{Attempt, Connection};
+use self::connector::Connector;
+use self::url::ServerUrl;
+pub use self::url::{URL_FORM, check_url};
+use super::{Access, Call, DbError, Migrations, SNAPSHOTS, block};
+
+/// Connections of one process, without those of snapshots and holds.
+const CONNECTIONS: usize = 16;
+/// Retries after conflicts and connection failures stop after this long.
+const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
+/// Pause before a transaction is run again.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How often a result checks whether another process still holds it back.
+const HOLD_POLL: Duration = Duration::from_millis(200);
+/// The server ends a hold this long after its limit, in case the holder hangs.
+const HOLD_MARGIN: Duration = Duration::from_secs(1);
+
+/// A server. Clones share its connections.
+#[derive(Clone)]
+pub(super) struct Postgres(Arc<Pool>);
+
+struct Pool {
+    connector: Connector,
+    places: Arc<Semaphore>,
+    snapshot_places: Arc<Semaphore>,
+    idle: Mutex<Vec<Connection>>,
+    /// When each write that is running began.
+    writes: Mutex<Vec<Instant>>,
+}
+
+impl std::fmt::Debug for Postgres {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // The configuration has a password.
+        f.debug_struct("Postgres")
+            .field("schema", &self.0.connector.schema)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Postgres {
+    /// Reads the URL. Nothing is connected yet.
+    pub(super) fn new(url: &str, schema: &'static str, tls: ClientConfig) -> anyhow::Result<Self> {
+        let url = ServerUrl::parse(url).map_err(|why| anyhow!("DATABASE_URL: {why}; expected {URL_FORM}"))?;
+        Ok(Self(Arc::new(Pool {
+            connector: Connector::new(url, schema, tls),
+            places: Arc::new(Semaphore::new(CONNECTIONS)),
+            snapshot_places: Arc::new(Semaphore::new(SNAPSHOTS)),
+            idle: Mutex::default(),
+            writes: Mutex::default(),
+        })))
+    }
+
+    /// Brings the tables up to date.
+    pub(super) fn migrate(&self, tables: Migrations) -> anyhow::Result<()> {
+        schema::migrate(&self.0.connector, tables)
+    }
+
+    /// Runs a call on a thread of its own.
+    pub(super) async fn start(&self, mut call: Box<dyn Call>, access: Access) {
+        let places = match access {
+            Access::Snapshot => &self.0.snapshot_places,
+            Access::Read | Access::Write | Access::Record => &self.0.places,
+        };
+        let mut doubt = None;
+        loop {
+            let pool = Arc::clone(&self.0);
+            let Some(Some(held)) = block(places, move || pool.run(call, access, doubt)).await else {
+                return;
+            };
+            // Waiting without a connection leaves the pool to other transactions.
+            (call, doubt) = (held.call, held.doubt);
+            tokio::time::sleep(HOLD_POLL).await;
+        }
+    }
+
+    /// Keeps all processes from recording results. It blocks until those under way have ended.
+    pub(super) fn lock_results(&self, limit: Duration) -> Result<ResultsLock, DbError> {
+        let mut connection = self.0.connector.connect(Access::Write)?;
+        let lock = format!(
+            "SET LOCAL idle_in_transaction_session_timeout TO {}; SELECT pg_advisory_xact_lock({})",
+            (limit + HOLD_MARGIN).as_millis(),
+            self.0.connector.results_lock_id()
+        );
+        connection.begin(Access::Write).batch(&lock)?;
+        Ok(ResultsLock(connection))
+    }
+
+    /// For how long the oldest running write has run.
+    pub(super) fn longest_write(&self) -> Duration {
+        lock(&self.0.writes)
+            .iter()
+            .map(Instant::elapsed)
+            .max()
+            .unwrap_or_default()
+    }
+}
+
+/// A connection whose open transaction has the lock on results.
+pub(super) struct ResultsLock(Connection);
+
+impl ResultsLock {
+    /// Fails if the connection was lost.
+    pub(super) fn confirm(mut self) -> Result<Self, DbError> {
+        self.0.batch("SELECT 1").map(|()| self)
+    }
+
+    /// Fails if the connection, and the lock with it, was lost.
+    pub(super) fn release(mut self) -> Result<(), DbError> {
+        self.0.batch("ROLLBACK")
+    }
+}
+
+/// A call that another process holds back.
+struct Held {
+    call: Box<dyn Call>,
+    /// The error of an earlier commit that may have taken effect.
+    doubt: Option<DbError>,
+}
+
+impl Pool {
+    /// Runs a call and ends it, unless it is held back.
+    fn run(&self, mut call: Box<dyn Call>, access: Access, mut doubt: Option<DbError>) -> Option<Held> {
+        let begun = Instant::now();
+        let failure = loop {
+            call.discard();
+            let error = match self.attempt(call.as_mut(), access) {
+                Ok(Attempt::Committed) => {
+                    call.end(Ok(()));
+                    return None;
+                }
+                Ok(Attempt::Held) => return Some(Held { call, doubt }),
+                Ok(Attempt::RolledBack) => break Ok(()),
+                Err(error) => error,
+            };
+            if matches!(error, DbError::OutcomeUnknown(_)) {
+                doubt = Some(error.clone());
+            }
+            let may_pass = error.is_transient() || matches!(error, DbError::Conflict(_));
+            if !may_pass || access == Access::Snapshot || begun.elapsed() >= GIVE_UP_AFTER {
+                break Err(error);
+            }
+            std::thread::sleep(RETRY_PAUSE);
+        };
+        match doubt {
+            // Even a rejection by the work proves nothing: it may have found the changes of its own first commit.
+            Some(doubt) => {
+                call.discard();
+                call.end(Err(doubt));
+            }
+            None => call.end(failure),
+        }
+        None
+    }
+
+    /// Runs the call in one transaction.
+    fn attempt(&self, call: &mut dyn Call, access: Access) -> Result<Attempt, DbError> {
+        if access == Access::Snapshot {
+            return self.connector.connect(access)?.attempt(call, access);
+        }
+        let idle = lock(&self.idle).pop();
+        let mut connection = match idle.filter(Connection::is_usable) {
+            Some(connection) => connection,
+            None => self.connector.connect(access)?,
+        };
+        let begun = Instant::now();
+        if access != Access::Read {
+            lock(&self.writes).push(begun);
+        }
+        let attempt = connection.attempt(call, access);
+        if access != Access::Read {
+            let mut writes = lock(&self.writes);
+            if let Some(index) = writes.iter().position(|write| *write == begun) {
+                writes.swap_remove(index);
+            }
+        }
+        if connection.is_usable() {
+            lock(&self.idle).push(connection);
+        } else {
+            // The others lead to the same server, which is gone or read-only.
+            lock(&self.idle).clear();
+        }
+        attempt
+    }
+}
+
+fn lock<T>(list: &Mutex<Vec<T>>) -> MutexGuard<'_, Vec<T>> {
+    // No panic can leave a list half changed.
+    list.lock().unwrap_or_else(PoisonError::into_inner)
+}

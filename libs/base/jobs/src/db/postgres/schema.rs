@@ -1,0 +1,61 @@
+//! Creates the schema and migrates its tables, asking for no privilege that is not needed.
+
+use std::sync::atomic::Ordering;
+
+use anyhow::{anyhow, bail};
+
+use super::connector::{Connector, LOCK_CLASS};
+use crate::db::{Access, Migrations, Transaction};
+
+/// Brings the tables up to date. Call it only on a blocking thread.
+pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Result<()> {
+    let mut connection = connector.connect(Access::Write)?;
+    // Without advisory locks, one of two programs that start together fails and tries again.
+    let has_locks = match connection.batch("SELECT pg_try_advisory_xact_lock(0)") {
+        Err(error) if error.is_transient() => return Err(error.into()),
+        probed => probed.is_ok(),
+    };
+    connector.has_advisory_locks.store(has_locks, Ordering::Relaxed);
+
+    let mut open = connection.begin(Access::Read);
+    let are_done = tables.are_done(&mut open) == Ok(true);
+    if open.end(false).is_ok() && are_done {
+        return Ok(());
+    }
+
+    let mut open = connection.begin(Access::Write);
+    // A step may take long, and another program may start at the same time.
+    open.lift_timeouts()?;
+    if has_locks {
+        open.batch(&format!("SELECT pg_advisory_xact_lock({LOCK_CLASS})"))?;
+    }
+    provide_schema(&mut open, connector.schema)?;
+    tables.run(&mut open)?;
+    open.end(true)?;
+    Ok(())
+}
+
+/// Creates the schema if it is missing. `CREATE SCHEMA IF NOT EXISTS` would need a privilege on the database even if it exists.
+fn provide_schema(tx: &mut dyn Transaction, schema: &str) -> anyhow::Result<()> {
+    let found = tx.query(
+        "SELECT (has_schema_privilege(oid, 'USAGE') AND has_schema_privilege(oid, 'CREATE'))::int
+         FROM pg_catalog.pg_namespace WHERE nspname::text = $1",
+        &[schema.into()],
+    )?;
+    match found.first().map(|row| row.get::<bool>(0)).transpose()? {
+        Some(true) => Ok(()),
+        Some(false) => bail!(
+            "this user may not create tables in the schema {schema}; \
+             an administrator can run `GRANT USAGE, CREATE ON SCHEMA {schema} TO <user>`"
+        ),
+        None => tx
+            .execute(&format!("CREATE SCHEMA {schema}"), &[])
+            .map(drop)
+            .map_err(|error| {
+                anyhow!(
+                    "cannot create the schema {schema}: {error}; \
+                 an administrator can run `CREATE SCHEMA {schema} AUTHORIZATION <user>`"
+                )
+            }),
+    }
+}
