@@ -67,8 +67,46 @@ impl From<Refusal> for ApiError {
             Refusal::NotFound(_) => Self::not_found(text),
             Refusal::Conflict(_) => Self::conflict(text),
             Refusal::OtherBody(_) => Self::invalid(text).with(KIND, "IDEMPOTENCY_KEY_REUSED"),
-            Refusal::Failed(_) => Self::internal(text),
-            Refusal::Db(_) => Self::unavailable(text).retry_after_sec(1),
+            // The text of these errors names tables, hosts and files. It is for the operator, who finds it by the request's id.
+            Refusal::Failed(_) | Refusal::Db(DbError::Conflict(_) | DbError::Unexpected(_)) => {
+                tracing::error!(error = text, "a request failed");
+                Self::internal("an internal error occurred; the service's log has the details")
+            }
+            Refusal::Db(DbError::Unavailable(_)) => {
+                tracing::warn!(error = text, "a request failed");
+                Self::unavailable("the database is unavailable; retry later").retry_after_sec(1)
+            }
+            Refusal::Db(DbError::OutcomeUnknown(_)) => {
+                tracing::warn!(error = text, "the outcome of a request is unknown");
+                Self::outcome_unknown("the database did not confirm the change, which may or may not have taken effect")
+                    .retry_after_sec(1)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::response::IntoResponse;
+    use http::header::RETRY_AFTER;
+
+    use super::*;
+
+    #[test]
+    fn database_errors_say_whether_to_retry_and_hide_the_database() {
+        let text = || "relation secret_table".to_owned();
+        for (refusal, status, outcome) in [
+            (Refusal::Db(DbError::Unexpected(text())), 500, None),
+            (Refusal::Db(DbError::Conflict(text())), 500, None),
+            (Refusal::Failed(text()), 500, None),
+            (Refusal::Db(DbError::Unavailable(text())), 503, None),
+            (Refusal::Db(DbError::OutcomeUnknown(text())), 503, Some("unknown")),
+        ] {
+            let error = ApiError::from(refusal);
+            let body = error.body();
+            assert!(!body.to_string().contains("secret_table"), "{body}");
+            assert_eq!((error.status.as_u16(), body["outcome"].as_str()), (status, outcome));
+            assert_eq!(error.into_response().headers().contains_key(RETRY_AFTER), status == 503);
         }
     }
 }
