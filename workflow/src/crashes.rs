@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use expr::Json;
 use jobs::claim::claim;
 use jobs::faults::{Died, Fault, Transactions};
 use jobs::queue::SettleError;
@@ -10,7 +11,7 @@ use jobs::{Clock, Database, DbError, Handler, Transaction};
 use outbound::{Outbound, Rules};
 use requests::Refusal;
 use requests::stored::json;
-use serde_json::{Value, json};
+use serde_json::json;
 use service::metrics::Metrics;
 
 use crate::callbacks::Callbacks;
@@ -65,7 +66,7 @@ impl Shop {
         if is_new && request.path == "pay" {
             AttemptResult::Unclear("no answer".to_owned())
         } else {
-            AttemptResult::Done(Value::Null)
+            AttemptResult::Done(Json::Null)
         }
     }
 }
@@ -151,12 +152,13 @@ fn start(engine: &Engine, tx: &mut dyn Transaction) -> Result<bool, Refusal> {
     };
     let document =
         json!({ "id": "buy", "steps": [step("reserve", &[]), step("pay", &["reserve"]), step("ship", &["pay"])] });
+    let document = Json::from(document);
     let definition = Definition::new(&document)?;
     let start = Start {
         id: definition.id,
         version: definition.version,
         document_hash: definitions::keep(tx, &document, 1)?,
-        input: Value::Null,
+        input: Json::Null,
         key: "once".to_owned(),
         body_hash: String::new(),
         follows: false,

@@ -1,14 +1,15 @@
 //! Named, versioned workflow documents.
 
+use expr::Json;
 use jobs::db::Row;
 use jobs::{DbError, Transaction};
 use requests::Refusal;
-use requests::checks::{hash_of, time};
+use requests::checks::{hash_of, show_time};
 use requests::stored::json;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::core::document::Definition;
+use crate::core::document::{Definition, Source};
 use crate::services::{self, ConfiguredServices};
 
 /// Whether a version may be used.
@@ -34,7 +35,7 @@ impl DefinitionStatus {
 }
 
 /// Stores a document once. Returns its hash.
-pub(crate) fn keep(tx: &mut dyn Transaction, document: &Value, now: i64) -> Result<String, DbError> {
+pub(crate) fn keep(tx: &mut dyn Transaction, document: &Json, now: i64) -> Result<String, DbError> {
     let hash = hash_of(document);
     tx.execute(
         "INSERT INTO workflow_documents (hash, document, used_at) VALUES ($1, $2, $3)
@@ -44,7 +45,7 @@ pub(crate) fn keep(tx: &mut dyn Transaction, document: &Value, now: i64) -> Resu
     Ok(hash)
 }
 
-/// Probable mistakes in a document: unknown fields, and services that are not registered yet.
+/// Probable mistakes in a document: those that parsing found, services that are not registered yet, and a version that is not active.
 pub(crate) fn warnings(
     tx: &mut dyn Transaction,
     configured: &ConfiguredServices,
@@ -62,6 +63,18 @@ pub(crate) fn warnings(
             ));
         }
     }
+    if definition.source != Source::Inline {
+        let inactive = tx.query(
+            "SELECT status FROM workflow_definitions WHERE owner = $1 AND id = $2 AND version = $3 AND status <> 'active'",
+            &[owner.into(), (&definition.id).into(), (&definition.version).into()],
+        )?;
+        if let Some(row) = inactive.first() {
+            let (version, status) = (&definition.version, row.get::<String>(0)?);
+            warnings.push(format!(
+                "version {version:?} has the status {status}; it starts only when a request names it"
+            ));
+        }
+    }
     Ok(warnings)
 }
 
@@ -73,7 +86,7 @@ pub(crate) fn store(
     tx: &mut dyn Transaction,
     owner: &str,
     definition: &Definition,
-    document: &Value,
+    document: &Json,
     now: i64,
 ) -> Result<bool, Refusal> {
     let hash = keep(tx, document, now)?;
@@ -89,7 +102,9 @@ pub(crate) fn store(
             now.into(),
         ],
     )?;
-    if stored == 0 && find(tx, owner, &definition.id, Some(&definition.version))?.1 != hash {
+    // Earlier releases stored documents with rounded numbers.
+    let is_same = |known: &str| known == hash || known == hash_of(&document.to_value());
+    if stored == 0 && !is_same(&find(tx, owner, &definition.id, Some(&definition.version))?.1) {
         let issue = format!(
             "version {:?} of {:?} has another document; give this one a new version",
             definition.version, definition.id
@@ -142,8 +157,22 @@ pub(crate) fn set_status(
     Ok(json!({ "id": id, "version": version, "status": status }))
 }
 
+/// A version of a definition, as the API shows it.
+#[derive(Debug, Serialize)]
+pub(crate) struct Version {
+    id: String,
+    version: String,
+    status: String,
+    created_at: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    document: Option<Json>,
+    /// Probable mistakes in the document. Only the newest active version has them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
 /// All versions, or those of one workflow with their documents.
-pub(crate) fn list(tx: &mut dyn Transaction, owner: &str, id: Option<&str>) -> Result<Value, Refusal> {
+pub(crate) fn list(tx: &mut dyn Transaction, owner: &str, id: Option<&str>) -> Result<Vec<Version>, Refusal> {
     let rows = tx.query(
         &format!(
             "SELECT id, version, status, created_at {} WHERE owner = $1 AND ($2 = '' OR id = $2)
@@ -157,23 +186,26 @@ pub(crate) fn list(tx: &mut dyn Transaction, owner: &str, id: Option<&str>) -> R
         &[owner.into(), id.unwrap_or_default().into()],
     )?;
     let version = |row: &Row| {
-        let mut version = json!({
-            "id": row.get::<String>(0)?,
-            "version": row.get::<String>(1)?,
-            "status": row.get::<String>(2)?,
-            "created_at": time(row, 3)?,
-        });
-        if id.is_some() {
-            version["document"] = json(&row.get::<String>(4)?)?;
-        }
-        Ok(version)
+        Ok(Version {
+            id: row.get(0)?,
+            version: row.get(1)?,
+            status: row.get(2)?,
+            created_at: show_time(row.get(3)?),
+            document: id.map(|_| json(&row.get::<String>(4)?)).transpose()?,
+            warnings: Vec::new(),
+        })
     };
-    let versions = rows.iter().map(version).collect::<Result<Vec<Value>, DbError>>()?;
-    match id {
-        Some(id) if versions.is_empty() => Err(Refusal::NotFound(format!("no workflow {id:?}"))),
-        Some(id) => Ok(json!({ "id": id, "versions": versions })),
-        None => Ok(json!({ "definitions": versions })),
+    let mut versions = rows.iter().map(version).collect::<Result<Vec<Version>, DbError>>()?;
+    if let Some(id) = id.filter(|_| versions.is_empty()) {
+        return Err(Refusal::NotFound(format!("no workflow {id:?}")));
     }
+    let is_active = |version: &&mut Version| version.status == DefinitionStatus::Active.name();
+    if let Some(newest) = versions.iter_mut().find(is_active)
+        && let Some(document) = &newest.document
+    {
+        newest.warnings = Definition::stored(document)?.warnings;
+    }
+    Ok(versions)
 }
 
 /// Definitions that an event of this name starts, with their versions and hashes. Only the newest active version counts.

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::apply::apply;
 use crate::core::attempt::KEYS_KNOWN_MS;
-use crate::core::document::{Definition, Kind};
+use crate::core::document::Definition;
 use crate::core::event::{Command, Event, Job, Order, Purpose};
 use crate::core::state::{State, StepStatus};
 use crate::external_events;
@@ -113,7 +113,7 @@ impl Engine {
         let row = rows
             .first()
             .ok_or_else(|| DbError::Unexpected("a document is missing".to_owned()))?;
-        let definition = Arc::new(Definition::new(&json(&row.get::<String>(0)?)?)?);
+        let definition = Arc::new(Definition::stored(&json(&row.get::<String>(0)?)?)?);
         ready().put(hash.to_owned(), Arc::clone(&definition));
         Ok(definition)
     }
@@ -160,7 +160,10 @@ impl LockedWorkflow {
         while let Some(event) = events.pop_front() {
             let line = Line::about(&event);
             let commands = apply(&self.definition, &mut self.state, event, now)?;
-            line.store(tx, &self.id, &self.definition, self.log_length, now)?;
+            if let Some(line) = line {
+                line.store(tx, &self.id, &self.definition, self.log_length, now)?;
+            }
+            // Events without a line count too, because the ids of notifications are made of this number.
             self.log_length += 1;
             for command in commands {
                 events.extend(self.carry_out(tx, command, now)?);
@@ -256,8 +259,12 @@ impl LockedWorkflow {
             Command::NoDeadline => drop(queue::delete(tx, &self.deadline())?),
             Command::Forget(job) => {
                 let job_id = id_of(job);
+                external_events::abandon(tx, &job_id)?;
                 queue::delete(tx, &job_id)?;
-                external_events::forget(tx, &job_id)?;
+            }
+            Command::Warn { step, text } => {
+                Line::warning(step, text).store(tx, &self.id, &self.definition, self.log_length, now)?;
+                self.log_length += 1;
             }
             Command::Await { job, name, key, since } => {
                 let wait = external_events::Wait {
@@ -287,9 +294,6 @@ fn count_ended(state: &State) -> usize {
 /// Whether all running steps wait by design: for a time, an event, a person or a polled condition.
 fn is_waiting(definition: &Definition, state: &State) -> bool {
     let running = || (0..state.steps.len()).filter(|step| state.steps[*step].status == StepStatus::Running);
-    let waits = |step: usize| match &definition.steps[step].kind {
-        Kind::Call(work) => work.until.is_some(),
-        _ => true,
-    };
+    let waits = |step: usize| definition.steps[step].kind.is_wait();
     running().next().is_some() && running().all(waits)
 }

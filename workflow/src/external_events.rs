@@ -1,21 +1,22 @@
 //! External events, and the steps that wait for them. A workflow consumes each event at most once.
 
+use expr::Json;
 use jobs::queue::{self, NewJob};
 use jobs::{DbError, Priority, Transaction};
 use requests::Refusal;
-use requests::checks::{KEY_MAX, check_json, is_line};
+use requests::checks::{KEY_MAX, is_line};
 use requests::stored::{json, text};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::core::event::Job;
+use crate::core::size::check_size;
 use crate::job_kinds::{ARRIVAL, WAKE};
-use crate::starts::{self, INPUT_MAX};
+use crate::starts::INPUT_MAX;
 
 /// Events are kept for this long, for steps that begin to wait later.
 pub(crate) const KEPT_MS: i64 = 7 * 86_400_000;
 
-/// Allowance for clock skew. An event stamped up to this long before a step's dependencies began may still be their result.
+/// Allowance for clock skew. An event stamped up to this long before a workflow began may still be meant for it.
 const CLOCKS_DIFFER_MS: i64 = 1_000;
 
 /// The body of a job that gives an event to a workflow.
@@ -29,12 +30,12 @@ pub(crate) struct Arrival {
 }
 
 impl Arrival {
-    pub(crate) fn data(&self, tx: &mut dyn Transaction) -> Result<Value, DbError> {
+    pub(crate) fn data(&self, tx: &mut dyn Transaction) -> Result<Json, DbError> {
         let rows = tx.query(
             "SELECT data FROM events WHERE owner = $1 AND name = $2 AND id = $3",
             &[(&self.owner).into(), (&self.name).into(), (&self.event).into()],
         )?;
-        rows.first().map_or(Ok(Value::Null), |row| json(&row.get::<String>(0)?))
+        rows.first().map_or(Ok(Json::Null), |row| json(&row.get::<String>(0)?))
     }
 }
 
@@ -57,12 +58,12 @@ pub(crate) struct ExternalEvent {
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) key: String,
-    pub(crate) data: Value,
+    pub(crate) data: Json,
 }
 
 impl Wait<'_> {
     /// Consumes the oldest matching event and returns its data. If there is none, registers the wait and returns `None`.
-    pub(crate) fn begin(&self, tx: &mut dyn Transaction) -> Result<Option<Value>, DbError> {
+    pub(crate) fn begin(&self, tx: &mut dyn Transaction) -> Result<Option<Json>, DbError> {
         lock(tx, self.owner, self.name)?;
         let key = self.key.unwrap_or_default();
         let there = tx.query(
@@ -97,7 +98,7 @@ impl Wait<'_> {
 }
 
 /// Marks an event as consumed by a workflow. False if it already was.
-fn take(tx: &mut dyn Transaction, workflow: &str, name: &str, event: &str) -> Result<bool, DbError> {
+pub(crate) fn take(tx: &mut dyn Transaction, workflow: &str, name: &str, event: &str) -> Result<bool, DbError> {
     let taken = tx.execute(
         "INSERT INTO events_taken (workflow_id, name, event_id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING",
         &[workflow.into(), name.into(), event.into()],
@@ -114,8 +115,25 @@ fn lock(tx: &mut dyn Transaction, owner: &str, name: &str) -> Result<(), DbError
     Ok(())
 }
 
+/// Ends a step's wait. An event that was on its way to the step is released, so that a retry finds it.
+pub(crate) fn abandon(tx: &mut dyn Transaction, job_id: &str) -> Result<(), DbError> {
+    forget(tx, job_id)?;
+    let rows = tx.query(
+        "SELECT body FROM jobs WHERE id = $1 AND kind = $2",
+        &[job_id.into(), ARRIVAL.into()],
+    )?;
+    if let Some(row) = rows.first() {
+        let arrival: Arrival = json(&row.get::<String>(0)?)?;
+        tx.execute(
+            "DELETE FROM events_taken WHERE workflow_id = $1 AND name = $2 AND event_id = $3",
+            &[arrival.workflow.into(), arrival.name.into(), arrival.event.into()],
+        )?;
+    }
+    Ok(())
+}
+
 /// Removes a step's wait for an event.
-pub(crate) fn forget(tx: &mut dyn Transaction, job_id: &str) -> Result<(), DbError> {
+fn forget(tx: &mut dyn Transaction, job_id: &str) -> Result<(), DbError> {
     tx.execute("DELETE FROM event_waits WHERE job_id = $1", &[job_id.into()])?;
     Ok(())
 }
@@ -132,11 +150,11 @@ impl ExternalEvent {
                 return Err(Refusal::invalid(field, issue));
             }
         }
-        check_json("data", &self.data, INPUT_MAX)
+        check_size("data", &self.data, INPUT_MAX)
     }
 
-    /// Stores the event once. Each workflow that waits for it gets it in a job of its own, and so does each one that it starts.
-    pub(crate) fn happen(&self, tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<(), Refusal> {
+    /// Stores the event once. Each workflow that waits for it gets it in a job of its own. False if it was stored before.
+    pub(crate) fn happen(&self, tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<bool, Refusal> {
         lock(tx, owner, &self.name)?;
         let stored = tx.execute(
             "INSERT INTO events (id, owner, name, key, data, created_at) VALUES ($1, $2, $3, $4, $5, $6)
@@ -151,7 +169,7 @@ impl ExternalEvent {
             ],
         )?;
         if stored == 0 {
-            return Ok(());
+            return Ok(false);
         }
         let waits = tx.query(
             "SELECT job_id, workflow_id, job FROM event_waits
@@ -183,6 +201,6 @@ impl ExternalEvent {
                 queue::enqueue_again(tx, &job)?;
             }
         }
-        starts::trigger(tx, owner, self, false, now)
+        Ok(true)
     }
 }

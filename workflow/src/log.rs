@@ -7,6 +7,8 @@ use crate::core::event::{Answer, Event, Purpose};
 
 /// Longest details of a line, in characters.
 const DETAILS_MAX: usize = 1_000;
+/// The `event` of a line that is a warning.
+const WARNING: &str = "warning";
 
 /// One line of the log.
 #[derive(Debug)]
@@ -17,9 +19,19 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    pub(crate) fn about(event: &Event) -> Self {
-        let (event, step, details) = described(event);
-        Self { event, step, details }
+    /// The line for an event. Polls have none, because they would fill the log, and a step's warning has its own.
+    pub(crate) fn about(event: &Event) -> Option<Self> {
+        let (event, step, details) = described(event)?;
+        Some(Self { event, step, details })
+    }
+
+    /// The line for a warning about a step.
+    pub(crate) fn warning(step: usize, text: String) -> Self {
+        Self {
+            event: WARNING,
+            step: Some(step),
+            details: Some(text),
+        }
     }
 
     /// Stores it as the line `number` of a workflow's log.
@@ -39,16 +51,23 @@ impl Line {
                 now.into(),
                 self.event.into(),
                 self.step.map(|step| definition.steps[step].id.clone()).into(),
-                self.details
-                    .map(|details| details.chars().take(DETAILS_MAX).collect::<String>())
-                    .into(),
+                self.details.as_deref().map(storable).into(),
             ],
         )
     }
 }
 
-fn described(event: &Event) -> (&'static str, Option<usize>, Option<String>) {
-    match event {
+/// Shortens details, and replaces NUL, which a service may send and PostgreSQL does not store.
+fn storable(details: &str) -> String {
+    let short: String = details.chars().take(DETAILS_MAX).collect();
+    short.replace('\0', "\u{fffd}")
+}
+
+fn described(event: &Event) -> Option<(&'static str, Option<usize>, Option<String>)> {
+    Some(match event {
+        Event::Polled { .. } | Event::StepWarned(..) => return None,
+        Event::Warned(text) => (WARNING, None, Some(text.clone())),
+        Event::GivenUp { job, reason } => ("given_up", job.map(|job| job.step), Some(reason.clone())),
         Event::Begun => ("begun", None, None),
         Event::Answered(job, answer) | Event::CalledBack(job, answer) => {
             let name = match (job.purpose, answer) {
@@ -75,5 +94,5 @@ fn described(event: &Event) -> (&'static str, Option<usize>, Option<String>) {
         Event::Cancelled(reason) => ("cancelled", None, Some(reason.clone())),
         Event::Retried(step) => ("retried", *step, None),
         Event::Skipped(step) => ("skipped", Some(*step), None),
-    }
+    })
 }

@@ -1,17 +1,20 @@
 //! Workflows as the API starts, shows and changes them.
 
+use std::collections::BTreeMap;
+
+use expr::Json;
 use jobs::db::{Row, Value as Column};
 use jobs::{DbError, Transaction};
 use requests::Refusal;
 use requests::checks::{show_time, time};
 use requests::stored::json;
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use service::auth::Right;
 
 use crate::core::document::{Definition, Kind};
 use crate::core::event::Event;
-use crate::core::state::{State, Status, StepStatus};
+use crate::core::state::{State, Status, StepState, StepStatus};
 use crate::engine::{Engine, Transition, missing};
 
 /// A workflow is stuck if no step ends for this long.
@@ -81,46 +84,89 @@ pub(crate) fn change(
     Ok((json!({ "workflow_id": id, "status": state.status }), state))
 }
 
-/// The answer of `GET /workflows/{id}/status`.
-pub(crate) fn status(engine: &Engine, tx: &mut dyn Transaction, owner: &str, id: &str) -> Result<Value, Refusal> {
-    let (state, hash) = find(tx, owner, id)?;
-    show(engine, tx, owner, &state, &hash)
+/// The response to `GET /workflows/{id}/status`.
+#[derive(Debug, Serialize)]
+pub(crate) struct StatusResponse {
+    workflow_id: String,
+    status: Status,
+    /// The share of the steps that have ended.
+    progress: f64,
+    current_step: Option<String>,
+    started_at: String,
+    completed_at: Option<String>,
+    estimated_completion: Option<String>,
+    reason: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    steps: Option<BTreeMap<String, StepResponse>>,
 }
 
-fn show(engine: &Engine, tx: &mut dyn Transaction, owner: &str, state: &State, hash: &str) -> Result<Value, Refusal> {
-    let definition = engine.definition(tx, hash)?;
-    let mut steps = Map::new();
-    for (step, known) in definition.steps.iter().zip(&state.steps) {
-        let mut shown = json!({
-            "status": known.status,
-            "started_at": known.started_at.map(show_time),
-            "completed_at": known.ended_at.map(show_time),
-        });
-        for (name, value) in [
-            ("result", (!known.result.is_null()).then(|| known.result.clone())),
-            ("error", known.error.clone().map(Value::from)),
-            ("needs_decision", known.needs.clone().map(Value::from)),
-        ] {
-            if let Some(value) = value {
-                shown[name] = value;
-            }
-        }
-        steps.insert(step.id.clone(), shown);
+impl StatusResponse {
+    pub(crate) fn without_steps(self) -> Self {
+        Self { steps: None, ..self }
     }
+}
+
+#[derive(Debug, Serialize)]
+struct StepResponse {
+    status: StepStatus,
+    started_at: Option<String>,
+    completed_at: Option<String>,
+    #[serde(skip_serializing_if = "Json::is_null")]
+    result: Json,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    needs_decision: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+impl From<&StepState> for StepResponse {
+    fn from(step: &StepState) -> Self {
+        Self {
+            status: step.status,
+            started_at: step.started_at.map(show_time),
+            completed_at: step.ended_at.map(show_time),
+            result: step.result.clone(),
+            error: step.error.clone(),
+            needs_decision: step.needs.clone(),
+            warnings: step.warnings.clone(),
+        }
+    }
+}
+
+/// How far a workflow has come.
+pub(crate) fn status(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    owner: &str,
+    id: &str,
+) -> Result<StatusResponse, Refusal> {
+    let (state, hash) = find(tx, owner, id)?;
+    let definition = engine.definition(tx, &hash)?;
+    Ok(show(tx, owner, &definition, &state)?)
+}
+
+fn show(
+    tx: &mut dyn Transaction,
+    owner: &str,
+    definition: &Definition,
+    state: &State,
+) -> Result<StatusResponse, DbError> {
+    let steps = || definition.steps.iter().zip(&state.steps);
     let ended = state.steps.iter().filter(|step| step.status.has_ended()).count();
-    let current = (0..state.steps.len())
-        .find(|step| state.steps[*step].status == StepStatus::Running || state.steps[*step].is_undoing);
-    Ok(json!({
-        "workflow_id": state.id,
-        "status": state.status,
-        "progress": (100 * ended / state.steps.len().max(1)) as f64 / 100.0,
-        "current_step": current.map(|step| definition.steps[step].id.as_str()),
-        "started_at": show_time(state.started_at),
-        "completed_at": state.ended_at.map(show_time),
-        "estimated_completion": estimate(tx, owner, state)?,
-        "reason": state.reason,
-        "steps": steps,
-    }))
+    let current = steps().find(|(_, known)| known.status == StepStatus::Running || known.is_undoing);
+    Ok(StatusResponse {
+        workflow_id: state.id.clone(),
+        status: state.status,
+        progress: (100 * ended / state.steps.len().max(1)) as f64 / 100.0,
+        current_step: current.map(|(step, _)| step.id.clone()),
+        started_at: show_time(state.started_at),
+        completed_at: state.ended_at.map(show_time),
+        estimated_completion: estimate(tx, owner, state)?,
+        reason: state.reason.clone(),
+        steps: Some(steps().map(|(step, known)| (step.id.clone(), known.into())).collect()),
+    })
 }
 
 /// Estimates when a running workflow will end, from recent completed runs of its definition.
@@ -139,10 +185,36 @@ fn estimate(tx: &mut dyn Transaction, owner: &str, state: &State) -> Result<Opti
     Ok(took.map(|took| show_time(state.started_at + took)))
 }
 
-/// The answer of `GET /workflows/{id}`: also the document, the input, and what happened.
-pub(crate) fn details(engine: &Engine, tx: &mut dyn Transaction, owner: &str, id: &str) -> Result<Value, Refusal> {
+/// The response to `GET /workflows/{id}`.
+#[derive(Debug, Serialize)]
+pub(crate) struct DetailsResponse {
+    #[serde(flatten)]
+    status: StatusResponse,
+    document: Json,
+    /// Probable mistakes in the document.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+    input: Json,
+    log: Vec<LogLine>,
+}
+
+#[derive(Debug, Serialize)]
+struct LogLine {
+    at: String,
+    event: String,
+    step: Option<String>,
+    details: Option<String>,
+}
+
+/// The status of a workflow with its document, its input, and what happened.
+pub(crate) fn details(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    owner: &str,
+    id: &str,
+) -> Result<DetailsResponse, Refusal> {
     let (state, hash) = find(tx, owner, id)?;
-    let mut answer = show(engine, tx, owner, &state, &hash)?;
+    let definition = engine.definition(tx, &hash)?;
     let document = tx.query(
         "SELECT document FROM workflow_documents WHERE hash = $1",
         &[(&hash).into()],
@@ -152,24 +224,22 @@ pub(crate) fn details(engine: &Engine, tx: &mut dyn Transaction, owner: &str, id
         &[id.into(), LOG_MAX.into()],
     )?;
     let line = |row: &Row| {
-        Ok(json!({
-            "at": time(row, 0)?,
-            "event": row.get::<String>(1)?,
-            "step": row.get::<Option<String>>(2)?,
-            "details": row.get::<Option<String>>(3)?,
-        }))
+        Ok(LogLine {
+            at: show_time(row.get(0)?),
+            event: row.get(1)?,
+            step: row.get(2)?,
+            details: row.get(3)?,
+        })
     };
-    answer["log"] = log
-        .iter()
-        .rev()
-        .map(line)
-        .collect::<Result<Vec<Value>, DbError>>()?
-        .into();
-    answer["input"] = state.input;
-    answer["document"] = document
-        .first()
-        .map_or(Ok(Value::Null), |row| json(&row.get::<String>(0)?))?;
-    Ok(answer)
+    Ok(DetailsResponse {
+        status: show(tx, owner, &definition, &state)?,
+        document: document
+            .first()
+            .map_or(Ok(Json::Null), |row| json(&row.get::<String>(0)?))?,
+        warnings: definition.warnings.clone(),
+        input: state.input,
+        log: log.iter().rev().map(line).collect::<Result<_, DbError>>()?,
+    })
 }
 
 /// The query of `GET /workflows`.

@@ -1,12 +1,12 @@
 //! What an event changes, and what has to be done next.
 
-use expr::Values;
+use expr::{Json, Values};
 use requests::Refusal;
-use serde_json::{Value, json};
 
 use super::document::{Definition, Kind, Work};
 use super::event::{Answer, Command, Event, Job, Purpose};
-use super::state::{State, Status, StepState, StepStatus};
+use super::race::needed_steps;
+use super::state::{State, Status, StepStatus};
 
 /// Largest total size of a workflow's results, in bytes.
 const RESULTS_MAX: usize = 1024 * 1024;
@@ -27,6 +27,7 @@ pub(crate) fn apply(
         now,
         commands: Vec::new(),
         values: None,
+        requests_bytes: 0,
     };
     story.take(event)?;
     story.go_on();
@@ -41,6 +42,8 @@ pub(super) struct Story<'a> {
     pub(super) commands: Vec<Command>,
     /// The cached values for expressions. Cleared when a step ends.
     values: Option<Values>,
+    /// The memory that the requests in `commands` take.
+    pub(super) requests_bytes: usize,
 }
 
 impl Story<'_> {
@@ -52,10 +55,7 @@ impl Story<'_> {
                 self.commands
                     .push(Command::Deadline(self.now + self.definition.timeout_ms));
             }
-            Event::Answered(job, answer) => match job.purpose {
-                Purpose::Undo(_) => self.undone(job, answer),
-                _ => self.answered(job, answer),
-            },
+            Event::Answered(job, answer) => self.ended(job, answer),
             Event::CalledBack(job, answer) => {
                 if !self.is_current(job) {
                     return conflict("this step does not wait for a result".to_owned());
@@ -75,6 +75,17 @@ impl Story<'_> {
                     (state.seeks_outcome, state.error) = (true, Some(error));
                 }
             }
+            Event::Polled { job, error, warnings } => {
+                if self.is_current(job) {
+                    self.state.steps[job.step].error = error;
+                    for text in warnings {
+                        self.warn(job.step, text);
+                    }
+                }
+            }
+            Event::GivenUp { job, reason } => self.given_up(job, &reason),
+            Event::Warned(_) => {}
+            Event::StepWarned(step, text) => self.warn(step, text),
             Event::Withdrawn(job) => {
                 if self.is_current(job) {
                     self.leave(job.step, StepStatus::Cancelled);
@@ -84,12 +95,13 @@ impl Story<'_> {
             Event::Arrived(job, data) => {
                 if self.is_current(job) {
                     self.commands.push(Command::Forget(job));
-                    self.complete(job.step, data);
+                    self.complete_if_expected(job.step, data);
                 }
             }
-            Event::Decided { step, option, by, data } => self.decided(step, &option, &by, &data)?,
+            Event::Decided { step, option, by, data } => self.decided(step, &option, &by, data)?,
             Event::TimeIsUp => {
-                if self.state.status == Status::Running {
+                // Calls that have lost a `join: any` end by themselves, and must not undo the winner.
+                if self.state.status == Status::Running && self.has_needed_step_left() {
                     self.turn_back(Status::Failed, "it took longer than its timeout");
                 }
             }
@@ -112,11 +124,15 @@ impl Story<'_> {
     /// Starts the steps that are ready, advances compensation, and ends the workflow when nothing is left.
     fn go_on(&mut self) {
         while self.state.status == Status::Running {
-            if let Some(failed) = (0..self.state.steps.len()).find(|step| self.has_failed(*step)) {
+            let needed = needed_steps(self.definition, self.state);
+            if let Some(failed) = (0..needed.len()).find(|step| needed[*step] && self.has_failed(*step)) {
                 let error = self.state.steps[failed].error.clone().unwrap_or_default();
                 let reason = format!("step {:?} failed: {error}", self.definition.steps[failed].id);
                 self.turn_back(Status::Failed, &reason);
-            } else if !self.start_next() {
+                break;
+            }
+            self.cancel_losers(&needed);
+            if !self.start_next() {
                 if self.state.steps.iter().all(|step| step.status.has_ended()) {
                     self.end(Status::Completed);
                 }
@@ -128,8 +144,8 @@ impl Story<'_> {
         }
     }
 
-    /// Whether a step has failed and its failure is not tolerated.
-    fn has_failed(&self, step: usize) -> bool {
+    /// Whether a step has failed and its `on_failure` does not tolerate that.
+    pub(super) fn has_failed(&self, step: usize) -> bool {
         let state = &self.state.steps[step];
         (state.status == StepStatus::Failed || state.seeks_outcome) && !self.definition.steps[step].may_fail
     }
@@ -137,6 +153,14 @@ impl Story<'_> {
     pub(super) fn values(&mut self) -> Values {
         let (state, definition) = (&self.state, self.definition);
         self.values.get_or_insert_with(|| state.values(definition)).clone()
+    }
+
+    /// Applies the end of a call, a poll or an undo.
+    fn ended(&mut self, job: Job, answer: Answer) {
+        match job.purpose {
+            Purpose::Undo(_) => self.undone(job, answer),
+            _ => self.answered(job, answer),
+        }
     }
 
     fn answered(&mut self, job: Job, answer: Answer) {
@@ -149,7 +173,7 @@ impl Story<'_> {
         match answer {
             Answer::Done(result) => self.succeeded(job, work, result),
             Answer::Unusable(error) => {
-                self.complete(job.step, Value::Null);
+                self.complete(job.step, Json::Null);
                 self.state.steps[job.step].has_effect = work.until.is_none();
                 self.fail(job.step, &error);
             }
@@ -162,22 +186,32 @@ impl Story<'_> {
         }
     }
 
-    fn succeeded(&mut self, job: Job, work: &Work, result: Value) {
-        let values = self.values().with("result", &result);
-        if let Some(Err(error)) = work.until.as_ref().map(|until| until.condition.check(&values)) {
-            return self.fail(job.step, &format!("until: {error}"));
+    fn succeeded(&mut self, job: Job, work: &Work, result: Json) {
+        if let Some(until) = &work.until {
+            let values = self.values().with("result", &result);
+            if let Err(error) = self.evaluated(job.step, "until", until.condition.evaluate(&values)) {
+                return self.fail(job.step, &error.to_string());
+            }
         }
-        self.complete(job.step, result);
-        let state = &mut self.state.steps[job.step];
-        state.has_effect = work.until.is_none();
-        if state.status != StepStatus::Completed {
+        self.complete_if_expected(job.step, result);
+        // An unexpected result still means that the call took effect, so it is undone like any other.
+        self.state.steps[job.step].has_effect = work.until.is_none();
+    }
+
+    /// Ends a step with its result. It fails if the result is not what `expect` asks for.
+    fn complete_if_expected(&mut self, step: usize, result: Json) {
+        let Some(expect) = &self.definition.steps[step].expect else {
+            return self.complete(step, result);
+        };
+        let values = self.values().with("result", &result);
+        self.complete(step, result);
+        if self.state.steps[step].status != StepStatus::Completed {
             return;
         }
-        // An unexpected result still means that the call took effect, so it is undone like any other.
-        match work.expect.as_ref().map_or(Ok(true), |expect| expect.check(&values)) {
+        match self.evaluated(step, "expect", expect.evaluate(&values)) {
             Ok(true) => {}
-            Ok(false) => self.fail(job.step, "its result is not the expected one"),
-            Err(error) => self.fail(job.step, &format!("expect: {error}")),
+            Ok(false) => self.fail(step, "its result is not the expected one"),
+            Err(error) => self.fail(step, &error.to_string()),
         }
     }
 
@@ -186,7 +220,7 @@ impl Story<'_> {
             return;
         }
         match &self.definition.steps[job.step].kind {
-            Kind::Wait(_) => self.complete(job.step, Value::Null),
+            Kind::Wait(_) => self.complete(job.step, Json::Null),
             Kind::Event { .. } => {
                 self.commands.push(Command::Forget(job));
                 self.fail(job.step, "the event did not come in time");
@@ -196,7 +230,7 @@ impl Story<'_> {
         }
     }
 
-    fn decided(&mut self, step: usize, option: &str, by: &str, data: &Value) -> Result<(), Refusal> {
+    fn decided(&mut self, step: usize, option: &str, by: &str, data: Json) -> Result<(), Refusal> {
         let Kind::Person { options, .. } = &self.definition.steps[step].kind else {
             return conflict("this step is not for a person".to_owned());
         };
@@ -210,16 +244,19 @@ impl Story<'_> {
         }
         let (run, purpose) = (state.run, Purpose::Wake);
         self.commands.push(Command::Forget(Job { step, run, purpose }));
-        self.complete(step, json!({ "decision": option, "by": by, "data": data }));
+        let result = Json::object([("decision", option.into()), ("by", by.into()), ("data", data)]);
         if options.first().is_some_and(|first| first != option) {
+            self.complete(step, result);
             self.fail(step, &format!("{by} decided: {option}"));
+        } else {
+            self.complete_if_expected(step, result);
         }
         Ok(())
     }
 
     /// Ends a step with its result. It fails if there is no room for that: the state is one row of the database.
-    fn complete(&mut self, step: usize, result: Value) {
-        let length = |value: &Value| value.to_string().len();
+    fn complete(&mut self, step: usize, result: Json) {
+        let length = |value: &Json| value.to_string().len();
         let others = self.state.steps.iter().map(|step| length(&step.result)).sum::<usize>();
         let fits = length(&result) + others <= RESULTS_MAX;
         let order = self.state.steps.iter().map(|step| step.order).max().unwrap_or(0) + 1;
@@ -254,25 +291,31 @@ impl Story<'_> {
         self.state.ends_as = Some(ends_as);
         self.state.reason = Some(reason.to_owned());
         for step in 0..self.state.steps.len() {
-            let state = &self.state.steps[step];
-            let (run, is_unclear) = (state.run, state.unclear_since.is_some());
-            let forget = |purpose| Some(Command::Forget(Job { step, run, purpose }));
-            let command = match &self.definition.steps[step].kind {
-                _ if state.status == StepStatus::Pending => None,
-                _ if state.status != StepStatus::Running => continue,
-                Kind::Call(work) if work.until.is_none() => {
-                    let purpose = Purpose::Work;
-                    if !is_unclear || work.compensate.is_none() {
-                        self.commands.push(Command::Withdraw(Job { step, run, purpose }));
-                    }
-                    continue;
-                }
-                Kind::Call(_) => forget(Purpose::Question),
-                _ => forget(Purpose::Wake),
-            };
-            self.commands.extend(command);
-            self.leave(step, StepStatus::Cancelled);
+            let (state, kind) = (&self.state.steps[step], &self.definition.steps[step].kind);
+            if state.status != StepStatus::Running || kind.is_wait() {
+                self.cancel(step);
+            } else if state.unclear_since.is_none() || kind.compensation().is_none() {
+                let (run, purpose) = (state.run, Purpose::Work);
+                self.commands.push(Command::Withdraw(Job { step, run, purpose }));
+            }
         }
+    }
+
+    /// Cancels a step that has not started or that waits. One that has ended stays as it is.
+    pub(super) fn cancel(&mut self, step: usize) {
+        let state = &self.state.steps[step];
+        if state.status.has_ended() {
+            return;
+        }
+        if state.status == StepStatus::Running {
+            let purpose = match self.definition.steps[step].kind {
+                Kind::Call(_) => Purpose::Question,
+                _ => Purpose::Wake,
+            };
+            let run = state.run;
+            self.commands.push(Command::Forget(Job { step, run, purpose }));
+        }
+        self.leave(step, StepStatus::Cancelled);
     }
 
     pub(super) fn end(&mut self, status: Status) {
@@ -281,86 +324,46 @@ impl Story<'_> {
         self.commands.push(Command::NoDeadline);
     }
 
-    fn retried(&mut self, only: Option<usize>) -> Result<(), Refusal> {
-        let needing = (0..self.state.steps.len()).filter(|step| self.state.steps[*step].needs.is_some());
-        let needing: Vec<usize> = needing.filter(|step| only.is_none_or(|only| only == *step)).collect();
-        if !needing.is_empty() {
-            for step in needing {
-                self.repeat(step);
-            }
-            return Ok(());
+    /// Stops the workflow because one of its jobs cannot run. A person decides before anything is undone.
+    fn given_up(&mut self, job: Option<Job>, reason: &str) {
+        if let Some(job) = job {
+            self.end_dead_job(job, reason);
         }
-        if !matches!(self.state.status, Status::Failed | Status::Cancelled) {
-            return conflict(format!(
-                "it is {}; only what has failed, was cancelled or needs a decision runs again",
-                self.state.status.name()
-            ));
+        if matches!(self.state.status, Status::Pending | Status::Running) {
+            self.turn_back(Status::Failed, reason);
         }
-        if let Some(step) = only
-            && matches!(
-                self.state.steps[step].status,
-                StepStatus::Completed | StepStatus::Skipped
-            )
-        {
-            return conflict("this step has not failed".to_owned());
+        let is_undoing = self.state.steps.iter().any(|step| step.is_undoing);
+        if self.state.status != Status::Compensating || self.state.needs_decision() || is_undoing {
+            return;
         }
-        for state in &mut self.state.steps {
-            if state.status != StepStatus::Completed {
-                let run = state.run + u32::from(state.started_at.is_some());
-                *state = StepState {
-                    run,
-                    ..StepState::default()
-                };
-            }
+        let steps = self.state.steps.iter_mut().zip(&self.definition.steps);
+        let undoable = steps.filter(|(state, step)| state.has_effect && step.kind.compensation().is_some());
+        if let Some((last, _)) = undoable.max_by_key(|(state, _)| state.order) {
+            last.needs = Some(format!("it has not been undone: {reason}"));
         }
-        (self.state.status, self.state.started_at, self.state.ended_at) = (Status::Running, self.now, None);
-        (self.state.ends_as, self.state.reason) = (None, None);
-        self.commands
-            .push(Command::Deadline(self.now + self.definition.timeout_ms));
-        Ok(())
     }
 
-    /// Retries the call or undo of a step that needs a decision.
-    fn repeat(&mut self, step: usize) {
-        let state = &mut self.state.steps[step];
-        state.needs = None;
-        if state.unclear_since.is_none() {
-            return self.undo(step);
-        }
-        state.unclear_since = Some(self.now);
-        state.is_undoing = state.status != StepStatus::Running;
-        let purpose = if state.is_undoing {
-            Purpose::Undo(state.undos)
-        } else {
-            Purpose::Work
+    /// Ends the step of a dead job. The job of a call whose outcome matters is kept, so that a person can repeat it.
+    fn end_dead_job(&mut self, job: Job, reason: &str) {
+        let is_current = self.is_current(job);
+        let has_undo = self.definition.steps[job.step].kind.compensation().is_some();
+        let state = &mut self.state.steps[job.step];
+        let is_kept = match job.purpose {
+            Purpose::Undo(_) => state.run == job.run && state.is_undoing,
+            Purpose::Work => is_current && has_undo,
+            Purpose::Question | Purpose::Wake => false,
         };
-        let run = state.run;
-        self.commands.push(Command::Repeat(Job { step, run, purpose }));
-    }
-
-    fn skipped(&mut self, step: usize) -> Result<(), Refusal> {
-        let state = &mut self.state.steps[step];
-        if state.needs.take().is_none() {
-            return conflict("this step does not need a decision".to_owned());
+        if is_kept {
+            state.unclear_since.get_or_insert(self.now);
+            return self.ended(job, Answer::Unclear(reason.to_owned()));
         }
-        let run = state.run;
-        let purpose = if state.status == StepStatus::Running {
-            Purpose::Work
-        } else {
-            Purpose::Undo(state.undos)
-        };
-        self.commands.push(Command::Forget(Job { step, run, purpose }));
-        if purpose == Purpose::Work {
-            let error = state.error.clone().unwrap_or_default();
-            self.fail(step, &error);
-        } else {
-            // The undo is skipped, so the step's effect remains.
-            (state.has_effect, state.unclear_since) = (false, None);
+        self.commands.push(Command::Forget(job));
+        if is_current {
+            self.fail(job.step, reason);
         }
-        Ok(())
     }
 }
 
-fn conflict<T>(issue: String) -> Result<T, Refusal> {
+pub(super) fn conflict<T>(issue: String) -> Result<T, Refusal> {
     Err(Refusal::Conflict(issue))
 }

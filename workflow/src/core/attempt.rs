@@ -5,11 +5,13 @@
 
 use std::time::Duration;
 
+use expr::Json;
 use jobs::queue::Outcome;
-use serde_json::Value;
 
-use super::document::{Definition, Kind};
+use super::document::{Definition, Kind, Until};
+use super::evaluate::warning_text;
 use super::event::{Answer, Event, Order, Purpose};
+use super::race::needed_steps;
 use super::state::{State, Status};
 
 /// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
@@ -22,7 +24,7 @@ const OUTCOME_PAUSE_MAX: Duration = Duration::from_mins(5);
 /// The result of one attempt.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum AttemptResult {
-    Done(Value),
+    Done(Json),
     /// It was done, but the result cannot be used.
     Unusable(String),
     /// The service has begun, and will call back.
@@ -89,13 +91,13 @@ pub(crate) fn judge(
     now: i64,
 ) -> Verdict {
     let (purpose, step) = (order.job.purpose, &state.steps[order.job.step]);
-    let (until, has_undo) = match &definition.steps[order.job.step].kind {
-        Kind::Call(work) => (
-            work.until.as_ref(),
-            work.compensate.is_some() && purpose == Purpose::Work,
-        ),
-        _ => (None, false),
-    };
+    let kind = &definition.steps[order.job.step].kind;
+    if let Kind::Call(work) = kind
+        && let Some(until) = work.until.as_ref().filter(|_| purpose == Purpose::Question)
+    {
+        return judge_poll(definition, state, order, until, tried, now);
+    }
+    let has_undo = kind.compensation().is_some() && purpose == Purpose::Work;
     let may_have_acted = matches!(
         tried,
         AttemptResult::Unclear(_)
@@ -105,35 +107,17 @@ pub(crate) fn judge(
                 ..
             }
     );
-    // Polls have no side effects.
-    let unclear_since = match purpose {
-        Purpose::Question => None,
-        _ => step
-            .unclear_since
-            .or(earlier.cut_off_since)
-            .or(may_have_acted.then_some(now)),
-    };
+    let unclear_since = step
+        .unclear_since
+        .or(earlier.cut_off_since)
+        .or(may_have_acted.then_some(now));
     let error = match tried {
-        AttemptResult::Done(result) => {
-            let is_wanted = until.is_none_or(|until| {
-                let values = state.values(definition).with("result", result);
-                until.condition.check(&values) != Ok(false)
-            });
-            return match until {
-                Some(until) if !is_wanted && purpose == Purpose::Question => Verdict {
-                    events: Vec::new(),
-                    outcome: Outcome::Later(now + until.every_ms),
-                    expires_at: None,
-                },
-                _ => Verdict::end(order, Answer::Done(result.clone())),
-            };
-        }
+        AttemptResult::Done(result) => return Verdict::end(order, Answer::Done(result.clone())),
         AttemptResult::Unusable(error) => return Verdict::end(order, Answer::Unusable(error.clone())),
         AttemptResult::Refused(error) => return Verdict::end(order, Answer::Refused(error.clone())),
         AttemptResult::Missing(error) | AttemptResult::Conflict(error) if unclear_since.is_none() => {
             return Verdict::end(order, Answer::Refused(error.clone()));
         }
-        AttemptResult::Expired if purpose == Purpose::Question => "until did not hold in time",
         AttemptResult::Expired if unclear_since.is_some() => "there was no clear answer in time",
         AttemptResult::Expired => "the service was away for too long",
         AttemptResult::Accepted => "the service did not call back",
@@ -145,9 +129,11 @@ pub(crate) fn judge(
     };
     let is_used_up = match tried {
         AttemptResult::Expired => true,
-        _ if purpose == Purpose::Question => false,
+        // The workflow does not wait for a service that only a losing branch calls.
+        AttemptResult::Away { .. } | AttemptResult::Conflict(_) if purpose == Purpose::Work => {
+            earlier.runs >= i64::from(order.attempts) && !needed_steps(definition, state)[order.job.step]
+        }
         AttemptResult::Away { .. } => false,
-        AttemptResult::Conflict(_) if purpose == Purpose::Work => false,
         // The service may still call back after the last attempt.
         AttemptResult::Accepted => earlier.runs > i64::from(order.attempts),
         _ => earlier.failures + 1 >= i64::from(order.attempts),
@@ -191,10 +177,7 @@ pub(crate) fn judge(
             error: error.to_owned(),
             retry_after: *retry_after,
         },
-        // These do not count as failures.
-        _ if purpose == Purpose::Question => {
-            Outcome::Later(now + until.map_or(0, |until| until.every_ms).max(millis(PAUSE_MIN)))
-        }
+        // This does not count as a failure.
         AttemptResult::Conflict(_) if purpose == Purpose::Work => {
             Outcome::Later(now + millis(pause(earlier.runs, false, true)))
         }
@@ -212,6 +195,61 @@ pub(crate) fn judge(
         events,
         outcome,
         expires_at,
+    }
+}
+
+/// Decides what follows from a poll. Polls have no side effects, so every failure counts as "not yet".
+fn judge_poll(
+    definition: &Definition,
+    state: &State,
+    order: &Order,
+    until: &Until,
+    tried: &AttemptResult,
+    now: i64,
+) -> Verdict {
+    let (job, step) = (order.job, &state.steps[order.job.step]);
+    let after_failure = Outcome::Later(now + until.every_ms.max(millis(PAUSE_MIN)));
+    let mut warnings = Vec::new();
+    let (outcome, error) = match tried {
+        AttemptResult::Done(result) => {
+            let evaluated = until
+                .condition
+                .evaluate(&state.values(definition).with("result", result));
+            if evaluated.result != Ok(false) {
+                return Verdict::end(order, Answer::Done(result.clone()));
+            }
+            let texts = evaluated.warnings.iter().map(|warning| warning_text("until", warning));
+            warnings.extend(texts.filter(|text| step.takes_warning(text)));
+            (Outcome::Later(now + until.every_ms), None)
+        }
+        AttemptResult::Unusable(error) => return Verdict::end(order, Answer::Unusable(error.clone())),
+        AttemptResult::Expired => {
+            let last = step
+                .error
+                .as_ref()
+                .map(|error| format!("; the last poll failed: {error}"));
+            let error = format!("until did not hold in time{}", last.unwrap_or_default());
+            return Verdict::end(order, Answer::Failed(error));
+        }
+        AttemptResult::Away { error, retry_after, .. } => {
+            let outcome = Outcome::Unavailable {
+                error: error.clone(),
+                retry_after: *retry_after,
+            };
+            (outcome, Some(error.clone()))
+        }
+        AttemptResult::Accepted => (after_failure, None),
+        AttemptResult::Refused(error)
+        | AttemptResult::Missing(error)
+        | AttemptResult::Conflict(error)
+        | AttemptResult::Failed(error)
+        | AttemptResult::Unclear(error) => (after_failure, Some(error.clone())),
+    };
+    let is_news = error != step.error || !warnings.is_empty();
+    Verdict {
+        events: Vec::from_iter(is_news.then_some(Event::Polled { job, error, warnings })),
+        outcome,
+        expires_at: None,
     }
 }
 

@@ -16,9 +16,23 @@ pub(crate) struct Definition {
     /// The workflow fails after running for this long.
     pub(crate) timeout_ms: i64,
     pub(crate) steps: Vec<Step>,
+    /// The indexes of all steps, each after those that it depends on.
+    pub(crate) sorted: Vec<usize>,
     pub(crate) trigger: Option<Trigger>,
     /// Probable mistakes in the document.
     pub(crate) warnings: Vec<String>,
+    pub(crate) source: Source,
+}
+
+/// Where a document comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// A request to store it as a definition.
+    Definition,
+    /// A request to run it once.
+    Inline,
+    /// The database. It was accepted once, so it loads whatever is wrong with it.
+    Stored,
 }
 
 /// The event that starts a workflow, which becomes its input.
@@ -38,6 +52,8 @@ pub(crate) struct Step {
     pub(crate) joins_any: bool,
     pub(crate) condition: Option<Condition>,
     pub(crate) kind: Kind,
+    /// The step fails if this does not hold for its result.
+    pub(crate) expect: Option<Condition>,
     /// Whether the workflow continues if this step fails.
     pub(crate) may_fail: bool,
 }
@@ -75,7 +91,6 @@ pub(crate) enum Time {
 pub(crate) struct Work {
     pub(crate) call: Call,
     pub(crate) until: Option<Until>,
-    pub(crate) expect: Option<Condition>,
     pub(crate) compensate: Option<Compensation>,
 }
 
@@ -109,6 +124,21 @@ pub(crate) struct Compensation {
     pub(crate) call: Call,
     /// If it does not hold, there is nothing to undo.
     pub(crate) condition: Option<Condition>,
+}
+
+impl Kind {
+    /// Whether the step only waits: for a time, an event, a person or a polled condition.
+    pub(crate) fn is_wait(&self) -> bool {
+        !matches!(self, Self::Call(work) if work.until.is_none())
+    }
+
+    /// The call that undoes the step's effect.
+    pub(crate) fn compensation(&self) -> Option<&Compensation> {
+        match self {
+            Self::Call(work) => work.compensate.as_ref(),
+            _ => None,
+        }
+    }
 }
 
 impl Definition {

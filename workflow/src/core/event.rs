@@ -1,7 +1,7 @@
 //! The inputs (events) and outputs (commands) of the workflow state machine.
 
+use expr::Json;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::state::Request;
 
@@ -20,18 +20,34 @@ pub(crate) enum Event {
     },
     /// The attempts of a call are used up, and one of them may have taken effect. The call is repeated only to learn that.
     Unanswered(Job, String),
+    /// A poll has not met its condition. It is reported only if its error or warnings are news.
+    Polled {
+        job: Job,
+        error: Option<String>,
+        warnings: Vec<String>,
+    },
+    /// The queue has given up a job, which crashed the process or could not be recorded. `None` is the deadline's job.
+    /// No expression is evaluated for this event, because one may have been the cause.
+    GivenUp {
+        job: Option<Job>,
+        reason: String,
+    },
+    /// A warning about the whole workflow, for its log.
+    Warned(String),
+    /// A warning about a step, for its status and the log.
+    StepWarned(usize, String),
     /// A call was withdrawn before it was made.
     Withdrawn(Job),
     /// A step's timer has fired: a wait is over, or the wait for an event or a person has timed out.
     Woken(Job),
     /// The external event that a step waits for has arrived.
-    Arrived(Job, Value),
+    Arrived(Job, Json),
     /// A person has decided.
     Decided {
         step: usize,
         option: String,
         by: String,
-        data: Value,
+        data: Json,
     },
     /// The workflow has taken too long.
     TimeIsUp,
@@ -64,7 +80,7 @@ pub(crate) enum Purpose {
 /// How a call has ended.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Answer {
-    Done(Value),
+    Done(Json),
     /// The service refused the call permanently and did nothing.
     Refused(String),
     /// No attempt has done anything.
@@ -94,6 +110,11 @@ pub(crate) enum Command {
     },
     /// Delete the job and its wait for an event, if any.
     Forget(Job),
+    /// Write a warning about a step to the log.
+    Warn {
+        step: usize,
+        text: String,
+    },
     /// Set the workflow's deadline.
     Deadline(i64),
     /// Remove the deadline, because the workflow has ended.

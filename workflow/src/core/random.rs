@@ -1,7 +1,9 @@
-//! Random workflows with services that fail in every way. What was charged and what was refunded must agree in the end.
+//! Random workflows with services that fail in every way. What was charged and what was refunded must agree in the end,
+//! and no step starts before its ancestors have ended, also after a retry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use expr::Json;
 use jobs::queue::Outcome;
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, any};
@@ -10,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::apply::apply;
 use super::attempt::{AttemptResult, Earlier, judge};
-use super::document::{Definition, Kind};
+use super::document::Definition;
 use super::event::{Command, Event, Job, Order, Purpose};
 use super::state::{State, Status, StepStatus};
 
@@ -23,8 +25,8 @@ impl Tape<'_> {
     }
 }
 
-/// Steps with random dependencies, conditions and undos.
-fn document(tape: &mut Tape<'_>) -> Value {
+/// Calls and waits with random dependencies, conditions and undos.
+fn document(tape: &mut Tape<'_>) -> Json {
     let count = 1 + tape.choose(7);
     let steps: Vec<Value> = (0..count)
         .map(|number| {
@@ -34,8 +36,12 @@ fn document(tape: &mut Tape<'_>) -> Value {
                 .collect();
             let mut step =
                 json!({ "id": format!("s{number}"), "service": "shop", "action": "charge", "depends_on": depends_on });
+            if tape.choose(5) == 4 {
+                step = json!({ "id": step["id"], "type": "event_wait", "event": "paid", "depends_on": depends_on });
+            } else if tape.choose(2) == 1 {
+                step["compensate"] = json!({ "action": "refund" });
+            }
             for (field, value, one_in) in [
-                ("compensate", json!({ "action": "refund" }), 2),
                 ("join", json!("any"), 4),
                 ("on_failure", json!("continue"), 5),
                 ("condition", json!("false"), 8),
@@ -48,7 +54,7 @@ fn document(tape: &mut Tape<'_>) -> Value {
             step
         })
         .collect();
-    json!({ "id": "random", "steps": steps })
+    json!({ "id": "random", "steps": steps }).into()
 }
 
 /// A service that remembers keys, and loses answers.
@@ -62,7 +68,7 @@ impl Shop {
     fn try_it(&mut self, job: Job, tape: &mut Tape<'_>) -> AttemptResult {
         let text = |text: &str| text.to_owned();
         if self.done.contains(&job) {
-            return AttemptResult::Done(json!({ "good": true }));
+            return AttemptResult::Done(json!({ "good": true }).into());
         }
         match tape.choose(12) {
             5 => AttemptResult::Refused(text("no money")),
@@ -81,13 +87,13 @@ impl Shop {
             },
             good => {
                 self.done.insert(job);
-                AttemptResult::Done(json!({ "good": good != 4 }))
+                AttemptResult::Done(json!({ "good": good != 4 }).into())
             }
         }
     }
 
-    fn count(&self, step: usize, is_undo: bool) -> usize {
-        let is_meant = |job: &&Job| job.step == step && (job.purpose != Purpose::Work) == is_undo;
+    fn count(&self, step: usize, run: u32, is_undo: bool) -> usize {
+        let is_meant = |job: &&Job| (job.step, job.run) == (step, run) && (job.purpose != Purpose::Work) == is_undo;
         self.done.iter().filter(is_meant).count()
     }
 }
@@ -99,6 +105,35 @@ struct Waiting {
     is_dead: bool,
 }
 
+/// Whether all ancestors of a step have ended, and none is undone. For a `join: any`, one completed branch is enough.
+fn may_start(definition: &Definition, state: &State, number: usize) -> bool {
+    let step = &definition.steps[number];
+    let is_over = |parent: &usize| {
+        let status = state.steps[*parent].status;
+        status.has_ended() && status != StepStatus::Compensated && may_start(definition, state, *parent)
+    };
+    let has_won = |parent: &usize| is_over(parent) && state.steps[*parent].status == StepStatus::Completed;
+    step.depends_on.iter().all(is_over) || (step.joins_any && step.depends_on.iter().any(has_won))
+}
+
+/// The steps that cannot start without this one.
+fn descendants(definition: &Definition, ancestor: usize) -> Vec<usize> {
+    let mut found = vec![ancestor];
+    for (number, step) in definition.steps.iter().enumerate() {
+        if !step.joins_any && step.depends_on.iter().any(|parent| found.contains(parent)) {
+            found.push(number);
+        }
+    }
+    found.split_off(1)
+}
+
+/// Whether only joins that have started depend on a step.
+fn has_lost(definition: &Definition, state: &State, number: usize) -> bool {
+    let steps = definition.steps.iter().zip(&state.steps);
+    let mut children = steps.filter(|(step, _)| step.depends_on.contains(&number)).peekable();
+    children.peek().is_some() && children.all(|(step, known)| step.joins_any && known.started_at.is_some())
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
@@ -106,9 +141,11 @@ proptest! {
     fn what_was_done_stays_or_is_taken_back(choices in vec(any::<u8>(), 0..300)) {
         let mut tape = Tape(choices.iter());
         let definition = Definition::new(&document(&mut tape)).unwrap();
-        let mut state = State::new("w", &definition, Value::Null);
+        let mut state = State::new("w", &definition, Json::Null);
         let (mut shop, mut jobs) = (Shop::default(), BTreeMap::<Job, Waiting>::new());
         let (mut asked, mut skipped) = (BTreeSet::new(), BTreeSet::new());
+        // The waits for events, and the runs of steps that built on an effect that was undone.
+        let (mut waits, mut outdated) = (BTreeSet::<Job>::new(), BTreeSet::new());
         let mut now = 0;
         let mut events = vec![Event::Begun];
         for _ in 0..1_000 {
@@ -118,10 +155,22 @@ proptest! {
                 let needing = state.steps.iter().position(|step| step.needs.is_some());
                 if tape.choose(20) == 19 && state.status == Status::Running {
                     events.push(Event::Cancelled("changed my mind".to_owned()));
+                } else if !waits.is_empty() && (waiting.is_empty() || tape.choose(3) == 2) {
+                    let job = *waits.iter().nth(tape.choose(waits.len())).unwrap();
+                    events.push(match tape.choose(4) {
+                        3 => Event::Woken(job),
+                        good => Event::Arrived(job, json!({ "good": good != 2 }).into()),
+                    });
                 } else if waiting.is_empty() {
-                    let Some(step) = needing else { break };
+                    let Some(step) = needing else {
+                        if state.status == Status::Completed || tape.choose(3) == 0 {
+                            break;
+                        }
+                        events.push(Event::Retried(None));
+                        continue;
+                    };
                     if tape.choose(3) == 2 {
-                        skipped.insert(step);
+                        skipped.insert((step, state.steps[step].run));
                         events.push(Event::Skipped(step));
                     } else {
                         events.push(Event::Retried(Some(step)));
@@ -161,6 +210,17 @@ proptest! {
                     continue;
                 }
             };
+            for (step, (old, new)) in before.steps.iter().zip(&state.steps).enumerate() {
+                if new.started_at.is_some() && new.started_at != old.started_at {
+                    prop_assert!(may_start(&definition, &state, step), "{} started early: {:?}", step, state);
+                }
+                if new.status == StepStatus::Compensated && old.status != StepStatus::Compensated {
+                    let started = descendants(&definition, step).into_iter().filter(|later| state.steps[*later].started_at.is_some());
+                    outdated.extend(started.map(|later| (later, state.steps[later].run)));
+                }
+                let is_waiting = new.status == StepStatus::Running && definition.steps[step].kind.is_wait();
+                prop_assert!(!(is_waiting && has_lost(&definition, &state, step)), "{} waits in vain: {:?}", step, state);
+            }
             for command in commands {
                 let order = match command {
                     Command::Call(order) => order,
@@ -177,8 +237,13 @@ proptest! {
                         }
                         continue;
                     }
+                    Command::Await { job, .. } => {
+                        waits.insert(job);
+                        continue;
+                    }
                     Command::Forget(job) => {
                         jobs.remove(&job);
+                        waits.remove(&job);
                         continue;
                     }
                     _ => continue,
@@ -186,9 +251,6 @@ proptest! {
                 let Job { step, run, purpose } = order.job;
                 if purpose == Purpose::Work {
                     prop_assert!(asked.insert((step, run)), "{} ran twice", step);
-                    let before = &definition.steps[step].depends_on;
-                    let any_ended = before.is_empty() || before.iter().any(|before| state.steps[*before].status.has_ended());
-                    prop_assert!(any_ended, "{} started early", step);
                 } else {
                     // Effects are undone in reverse order.
                     let mut others = state.steps.iter();
@@ -201,23 +263,26 @@ proptest! {
                 prop_assert!(jobs.insert(job.order.job, job).is_none());
             }
         }
-        prop_assert!(jobs.is_empty() && state.status.has_ended(), "it never ends: {:?}", state);
+        prop_assert!(jobs.is_empty() && waits.is_empty() && state.status.has_ended(), "it never ends: {:?}", state);
         prop_assert!(state.steps.iter().all(|step| step.status.has_ended()));
         for (step, known) in state.steps.iter().enumerate() {
-            let has_undo = matches!(&definition.steps[step].kind, Kind::Call(work) if work.compensate.is_some());
-            let (charged, refunded) = (shop.count(step, false), shop.count(step, true));
-            prop_assert!(charged <= 1 && refunded <= charged, "step {}: {} {}", step, charged, refunded);
-            if known.status == StepStatus::Skipped {
-                prop_assert_eq!(charged, 0);
-            }
-            if !has_undo || skipped.contains(&step) {
-                continue;
-            }
-            if state.status == Status::Completed {
-                // A step that may fail can take effect with an unexpected result. That effect remains.
-                prop_assert_eq!(charged - refunded, usize::from(known.has_effect), "step {}: {:?}", step, known);
-            } else {
-                prop_assert_eq!(charged, refunded, "step {}: {:?}", step, known);
+            let is_outdated = state.status == Status::Completed && outdated.contains(&(step, known.run));
+            prop_assert!(!is_outdated, "step {} built on what was undone: {:?}", step, state);
+            for run in 1..=known.run {
+                let (charged, refunded) = (shop.count(step, run, false), shop.count(step, run, true));
+                prop_assert!(charged <= 1 && refunded <= charged, "step {}: {} {}", step, charged, refunded);
+                if known.status == StepStatus::Skipped && run == known.run {
+                    prop_assert_eq!(charged, 0);
+                }
+                if definition.steps[step].kind.compensation().is_none() || skipped.contains(&(step, run)) {
+                    continue;
+                }
+                if state.status == Status::Completed && run == known.run {
+                    // A step that may fail can take effect with an unexpected result. That effect remains.
+                    prop_assert_eq!(charged - refunded, usize::from(known.has_effect), "step {}: {:?}", step, known);
+                } else {
+                    prop_assert_eq!(charged, refunded, "step {}: {:?}", step, known);
+                }
             }
         }
     }

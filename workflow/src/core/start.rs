@@ -4,12 +4,15 @@ use std::cell::Cell;
 
 use expr::{Template, Values};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use requests::checks::{KEY_MAX, check_json, date, is_line};
+use requests::Refusal;
+use requests::checks::{KEY_MAX, date, is_line};
 
 use super::apply::Story;
 use super::document::{Call, Kind, Time, Work};
+use super::evaluate::StepError;
 use super::event::{Command, Job, Order, Purpose};
-use super::state::{Request, StepState, StepStatus};
+use super::size::{check_size, memory_bytes};
+use super::state::{Request, StepStatus};
 
 /// The characters to percent-encode in a path value: all but the unreserved ones.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
@@ -17,60 +20,51 @@ const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.'
 const NOTHING: char = '\0';
 /// Longest parameters of a call, in bytes.
 const PARAMETERS_MAX: usize = 2 * 1024 * 1024;
+/// Most memory for the requests of the steps that start together, in bytes. They are stored in one transaction.
+const REQUESTS_MAX: usize = 64 * 1024 * 1024;
+/// Most characters of a value that an error quotes.
+const QUOTED_MAX: usize = 100;
 /// A call is retried for at most this long, even if its service stays unavailable.
 const CALL_MAX_MS: i64 = 31 * 86_400_000;
 
 impl Story<'_> {
-    /// Starts or skips one step whose dependencies are resolved. False if there is none.
+    /// Starts or skips one step whose ancestors have ended. False if there is none.
     pub(super) fn start_next(&mut self) -> bool {
-        for number in 0..self.state.steps.len() {
-            if self.state.steps[number].status != StepStatus::Pending {
+        // A step is settled when it and its ancestors have ended. After a retry, an ancestor of a completed step may run again.
+        let mut settled = vec![false; self.state.steps.len()];
+        for &number in &self.definition.sorted {
+            let step = &self.definition.steps[number];
+            let status = |step: usize| self.state.steps[step].status;
+            let parents = || step.depends_on.iter().copied();
+            let has_won = |parent: usize| settled[parent] && status(parent) == StepStatus::Completed;
+            let is_ready = parents().all(|parent| settled[parent]) || (step.joins_any && parents().any(has_won));
+            if !is_ready || status(number) != StepStatus::Pending {
+                settled[number] = is_ready && status(number).has_ended();
                 continue;
             }
-            let step = &self.definition.steps[number];
-            let before = || {
-                step.depends_on
-                    .iter()
-                    .map(|before| (*before, &self.state.steps[*before]))
-            };
             // A tolerated failure counts as completed.
-            let counts = |(number, state): (usize, &StepState)| {
-                let tolerated = state.status == StepStatus::Failed && self.definition.steps[number].may_fail;
-                state.status == StepStatus::Completed || tolerated
+            let counts = |parent: usize| match status(parent) {
+                StepStatus::Failed => self.definition.steps[parent].may_fail,
+                other => other == StepStatus::Completed,
             };
-            let (any_completed, all_ended) = (
-                before().any(counts),
-                before().all(|(_, state)| state.status.has_ended()),
-            );
-            match (any_completed, all_ended) {
-                _ if step.depends_on.is_empty() => self.start(number),
-                (true, true) => self.start(number),
-                (true, false) if step.joins_any => self.start(number),
-                (false, true) => self.leave(number, StepStatus::Skipped),
-                _ => continue,
+            if !step.depends_on.is_empty() && !parents().any(counts) {
+                self.leave(number, StepStatus::Skipped);
+            } else if let Err(error) = self.start(number) {
+                self.fail(number, &error.to_string());
             }
             return true;
         }
         false
     }
 
-    fn start(&mut self, number: usize) {
+    fn start(&mut self, number: usize) -> Result<(), StepError> {
         let (step, values) = (&self.definition.steps[number], self.values());
-        match step
-            .condition
-            .as_ref()
-            .map_or(Ok(true), |condition| condition.check(&values))
+        if let Some(condition) = &step.condition
+            && !self.evaluated(number, "condition", condition.evaluate(&values))?
         {
-            Ok(true) => {}
-            Ok(false) => return self.leave(number, StepStatus::Skipped),
-            Err(error) => return self.fail(number, &format!("its condition: {error}")),
+            self.leave(number, StepStatus::Skipped);
+            return Ok(());
         }
-        let since = step
-            .depends_on
-            .iter()
-            .filter_map(|before| self.state.steps[*before].started_at)
-            .max();
-        let since = since.unwrap_or(self.state.started_at);
         let state = &mut self.state.steps[number];
         state.status = StepStatus::Running;
         state.started_at = Some(self.now);
@@ -79,96 +73,116 @@ impl Story<'_> {
             run: state.run,
             purpose: Purpose::Wake,
         };
-        let begun = match &step.kind {
-            Kind::Call(work) => self.call(number, work, &values).map(|()| None),
-            Kind::Wait(Time::After(ms)) => Ok(Some(self.now + ms)),
-            Kind::Wait(Time::At(at)) => {
-                line("at", at, &values).and_then(|at| date("at", &at).map(Some).map_err(|error| error.to_string()))
-            }
-            Kind::Event { name, key, timeout_ms } => line("event", name, &values).and_then(|name| {
-                let key = key.as_ref().map(|key| line("key", key, &values)).transpose()?;
+        let wakes_at = match &step.kind {
+            Kind::Call(work) => return self.call(number, work, &values),
+            Kind::Wait(Time::After(ms)) => self.now + ms,
+            Kind::Wait(Time::At(at)) => date("at", &self.line(number, "at", at, &values)?).map_err(invalid)?,
+            Kind::Event { name, key, timeout_ms } => {
+                let name = self.line(number, "event", name, &values)?;
+                let key = key.as_ref().map(|key| self.line(number, "key", key, &values));
+                let (key, since) = (key.transpose()?, self.state.events_since(number));
                 self.commands.push(Command::Await { job, name, key, since });
-                Ok(Some(self.now + timeout_ms))
-            }),
-            Kind::Person { timeout_ms, .. } => Ok(Some(self.now + timeout_ms)),
+                self.now + timeout_ms
+            }
+            Kind::Person { timeout_ms, .. } => self.now + timeout_ms,
         };
-        match begun {
-            Ok(wakes_at) => self.commands.extend(wakes_at.map(|at| Command::Wake(job, at))),
-            Err(error) => self.fail(number, &error),
-        }
+        self.commands.push(Command::Wake(job, wakes_at));
+        Ok(())
     }
 
-    fn call(&mut self, number: usize, work: &Work, values: &Values) -> Result<(), String> {
-        let (purpose, patience_ms) = match &work.until {
+    fn call(&mut self, number: usize, work: &Work, values: &Values) -> Result<(), StepError> {
+        let (purpose, timeout_ms) = match &work.until {
             Some(until) => (Purpose::Question, until.within_ms),
             None => (Purpose::Work, CALL_MAX_MS),
         };
-        let run = self.state.steps[number].run;
+        let request = self.request(number, "", &work.call, values)?;
         self.commands.push(Command::Call(Order {
             job: Job {
                 step: number,
-                run,
+                run: self.state.steps[number].run,
                 purpose,
             },
-            request: request(&work.call, values)?,
+            request,
             attempts: work.call.attempts,
             has_fixed_pause: work.call.has_fixed_pause,
-            expires_at: self.now + patience_ms,
+            expires_at: self.now + timeout_ms,
         }));
         Ok(())
     }
-}
 
-/// Fills in a template that must yield one non-empty line, such as a name or key.
-fn line(field: &str, template: &Template, values: &Values) -> Result<String, String> {
-    let text = template.fill_text(values, str::to_owned);
-    let text = text.map_err(|error| format!("its {field}: {error}"))?;
-    if is_line(&text, KEY_MAX) {
-        return Ok(text);
-    }
-    let shown: String = text.chars().take(100).collect();
-    Err(format!(
-        "its {field} is {shown:?}; expected 1 to {KEY_MAX} characters in one line"
-    ))
-}
-
-/// Builds the request of a call. Inserted values are percent-encoded, so that each stays within its path segment.
-pub(super) fn request(call: &Call, values: &Values) -> Result<Request, String> {
-    let has_nothing = Cell::new(false);
-    let encoded = |value: &str| {
-        if value.is_empty() {
-            has_nothing.set(true);
-            return NOTHING.to_string();
+    /// Fills in a template that must yield one non-empty line, such as a name or key.
+    fn line(&mut self, step: usize, field: &str, template: &Template, values: &Values) -> Result<String, StepError> {
+        let text = self.evaluated(step, field, template.render_text(values, str::to_owned))?;
+        if is_line(&text, KEY_MAX) {
+            return Ok(text);
         }
-        utf8_percent_encode(value, PLAIN).to_string()
-    };
-    let mut path = call
-        .path
-        .fill_text(values, encoded)
-        .map_err(|error| format!("its action: {error}"))?;
-    if has_nothing.get() {
+        let shown: String = text.chars().take(QUOTED_MAX).collect();
+        let issue = format!("{shown:?}; expected 1 to {KEY_MAX} characters in one line");
+        Err(StepError::new(field, issue))
+    }
+
+    /// Builds the request of a call. `prefix` stands before the names of its fields in errors and warnings.
+    pub(super) fn request(
+        &mut self,
+        step: usize,
+        prefix: &str,
+        call: &Call,
+        values: &Values,
+    ) -> Result<Request, StepError> {
+        let path = self.path(step, &format!("{prefix}action"), &call.path, values)?;
+        let field = format!("{prefix}parameters");
+        let mut parameters = None;
+        if let Some(template) = &call.parameters {
+            let json = self.evaluated(step, &field, template.render(values))?;
+            check_size(&field, &json, PARAMETERS_MAX).map_err(invalid)?;
+            if call.method == "GET" && !json.is_object() && !json.is_null() {
+                self.warn(step, format!("{field}: not sent; the query of a GET must be an object"));
+            }
+            parameters = Some(json);
+        }
+        let bytes = self.requests_bytes + path.len() + parameters.as_ref().map_or(0, memory_bytes);
+        if bytes > REQUESTS_MAX {
+            let issue = format!("the requests of the steps that start together take more than {REQUESTS_MAX} bytes");
+            return Err(StepError::new(&field, issue));
+        }
+        self.requests_bytes = bytes;
+        Ok(Request {
+            service: call.service.clone(),
+            method: call.method.clone(),
+            path,
+            parameters,
+            timeout_ms: call.timeout_ms,
+            calls_back: call.calls_back,
+        })
+    }
+
+    /// Fills in the path of a call. Inserted values are percent-encoded, so that each stays within its path segment.
+    fn path(&mut self, step: usize, field: &str, template: &Template, values: &Values) -> Result<String, StepError> {
+        let has_nothing = Cell::new(false);
+        let encoded = |value: &str| {
+            if value.is_empty() {
+                has_nothing.set(true);
+                return NOTHING.to_string();
+            }
+            utf8_percent_encode(value, PLAIN).to_string()
+        };
+        let path = self.evaluated(step, field, template.render_text(values, encoded))?;
+        if !has_nothing.get() {
+            return Ok(path);
+        }
         // `DELETE orders/${result.id}` with an empty id would address all orders.
         if path.split('?').next().is_some_and(|path| path.contains(NOTHING)) {
-            return Err(format!(
-                "its action has an empty value: {:?}",
-                path.replace(NOTHING, "${…}")
-            ));
+            let shown: String = path.replace(NOTHING, "${…}").chars().take(QUOTED_MAX).collect();
+            return Err(StepError::new(field, format!("{shown:?} has an empty value")));
         }
-        path = path.replace(NOTHING, "");
+        Ok(path.replace(NOTHING, ""))
     }
-    let parameters = call.parameters.as_ref().map(|parameters| parameters.fill(values));
-    let parameters = parameters
-        .transpose()
-        .map_err(|error| format!("its parameters: {error}"))?;
-    if let Some(parameters) = &parameters {
-        check_json("parameters", parameters, PARAMETERS_MAX).map_err(|error| error.to_string())?;
+}
+
+/// The error for a value that has failed a check.
+fn invalid(refusal: Refusal) -> StepError {
+    match refusal {
+        Refusal::Invalid { field, issue } => StepError::new(&field, issue),
+        other => StepError::new("value", other),
     }
-    Ok(Request {
-        service: call.service.clone(),
-        method: call.method.clone(),
-        path,
-        parameters,
-        timeout_ms: call.timeout_ms,
-        calls_back: call.calls_back,
-    })
 }

@@ -1,10 +1,12 @@
 //! The state of a workflow and its steps.
 
-use expr::Values;
+use expr::{Json, Values};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::document::Definition;
+
+/// Most warnings that are kept for one run of a step.
+const WARNINGS_MAX: usize = 5;
 
 /// What a workflow is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +61,7 @@ pub(crate) enum StepStatus {
     Failed,
     /// Its condition did not hold, or none of its dependencies completed.
     Skipped,
-    /// The workflow failed or was cancelled before the step ended.
+    /// Before the step ended, the workflow failed or was cancelled, or another branch won a `join: any`.
     Cancelled,
     /// The step took effect and was undone.
     Compensated,
@@ -77,7 +79,10 @@ pub(crate) struct State {
     pub(crate) ends_as: Option<Status>,
     /// Why it failed or was cancelled.
     pub(crate) reason: Option<String>,
-    pub(crate) input: Value,
+    pub(crate) input: Json,
+    /// When the event that triggered the workflow arrived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) triggered_at: Option<i64>,
     pub(crate) started_at: i64,
     pub(crate) ended_at: Option<i64>,
     pub(crate) steps: Vec<StepState>,
@@ -92,8 +97,8 @@ pub(crate) struct StepState {
     pub(crate) run: u32,
     pub(crate) started_at: Option<i64>,
     pub(crate) ended_at: Option<i64>,
-    #[serde(skip_serializing_if = "Value::is_null")]
-    pub(crate) result: Value,
+    #[serde(skip_serializing_if = "Json::is_null")]
+    pub(crate) result: Json,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
     /// The step's position in completion order, from 1. Steps are undone in reverse order.
@@ -117,6 +122,19 @@ pub(crate) struct StepState {
     /// Why a person has to decide.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<String>,
+    /// After a retry, the time from which events count for this step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) events_since: Option<i64>,
+    /// What its expressions have warned of.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
+}
+
+impl StepState {
+    /// Whether a warning is new, and there is room for it.
+    pub(crate) fn takes_warning(&self, text: &str) -> bool {
+        self.warnings.len() < WARNINGS_MAX && self.warnings.iter().all(|known| known != text)
+    }
 }
 
 fn is_zero(number: &u32) -> bool {
@@ -134,7 +152,7 @@ pub(crate) struct Request {
     pub(crate) method: String,
     pub(crate) path: String,
     /// The body; for `GET` the query.
-    pub(crate) parameters: Option<Value>,
+    pub(crate) parameters: Option<Json>,
     /// The timeout of one attempt.
     pub(crate) timeout_ms: i64,
     /// Whether the service may answer 202 and report the result later by callback.
@@ -162,7 +180,7 @@ impl StepStatus {
 
 impl State {
     /// A workflow that has not begun.
-    pub(crate) fn new(id: &str, definition: &Definition, input: Value) -> Self {
+    pub(crate) fn new(id: &str, definition: &Definition, input: Json) -> Self {
         Self {
             id: id.to_owned(),
             status: Status::Pending,
@@ -170,6 +188,7 @@ impl State {
             ends_as: None,
             reason: None,
             input,
+            triggered_at: None,
             started_at: 0,
             ended_at: None,
             steps: definition
@@ -186,16 +205,24 @@ impl State {
     /// The values that expressions can read.
     pub(crate) fn values(&self, definition: &Definition) -> Values {
         let step = |(number, step): (usize, &StepState)| {
-            let result = Values::new(&step.result);
+            let result = Values::from_json(&step.result);
             let status = Values::new(&step.status);
             let fields = [("status", status), ("output", result.clone()), ("result", result)];
             (definition.steps[number].id.clone(), Values::object(fields))
         };
         Values::object([
-            ("input", Values::new(&self.input)),
+            ("input", Values::from_json(&self.input)),
             ("steps", Values::object(self.steps.iter().enumerate().map(step))),
             ("workflow", Values::object([("id", Values::new(&self.id))])),
         ])
+    }
+
+    /// The time from which events count for a step: the beginning of the workflow, unless a retry has set another.
+    pub(crate) fn events_since(&self, step: usize) -> i64 {
+        self.steps[step].events_since.unwrap_or_else(|| {
+            let starts = self.steps.iter().filter_map(|step| step.started_at);
+            starts.chain(self.triggered_at).fold(self.started_at, i64::min)
+        })
     }
 
     /// Whether a person has to decide something.

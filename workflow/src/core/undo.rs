@@ -1,9 +1,9 @@
 //! Compensation: undoes the effects of steps one at a time, the last completed first.
 
 use super::apply::Story;
-use super::document::{Compensation, Kind};
+use super::document::Compensation;
+use super::evaluate::StepError;
 use super::event::{Answer, Command, Job, Order, Purpose};
-use super::start::request;
 use super::state::{Status, StepState, StepStatus};
 
 /// Attempts of an undo before a person has to decide.
@@ -41,20 +41,17 @@ impl Story<'_> {
     }
 
     /// The call that undoes a step. None: there is nothing to undo.
-    fn order(&mut self, number: usize) -> Result<Option<Order>, String> {
-        let Some(Compensation { call, condition }) = (match &self.definition.steps[number].kind {
-            Kind::Call(work) => work.compensate.as_ref(),
-            _ => None,
-        }) else {
+    fn order(&mut self, number: usize) -> Result<Option<Order>, StepError> {
+        let Some(Compensation { call, condition }) = self.definition.steps[number].kind.compensation() else {
             return Ok(None);
         };
         let values = self.values().with("result", &self.state.steps[number].result);
-        let is_needed = condition
-            .as_ref()
-            .map_or(Ok(true), |condition| condition.check(&values));
-        if !is_needed.map_err(|error| error.to_string())? {
+        if let Some(condition) = condition
+            && !self.evaluated(number, "compensate.condition", condition.evaluate(&values))?
+        {
             return Ok(None);
         }
+        let request = self.request(number, "compensate.", call, &values)?;
         let state = &self.state.steps[number];
         Ok(Some(Order {
             job: Job {
@@ -62,7 +59,7 @@ impl Story<'_> {
                 run: state.run,
                 purpose: Purpose::Undo(state.undos),
             },
-            request: request(call, &values)?,
+            request,
             attempts: ATTEMPTS,
             has_fixed_pause: call.has_fixed_pause,
             expires_at: self.now + PATIENCE_MS,

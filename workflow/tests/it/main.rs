@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
+mod documents;
 mod events;
 mod many;
 mod program;

@@ -1,0 +1,54 @@
+//! The errors and warnings of a step's expressions. An error fails the step; a warning goes to its state and to the log.
+
+use std::fmt;
+
+use expr::{Evaluated, Warning};
+
+use super::apply::Story;
+use super::event::Command;
+
+/// Why a field of a step has no usable value.
+#[derive(Debug)]
+pub(super) struct StepError {
+    field: String,
+    issue: String,
+}
+
+impl StepError {
+    pub(super) fn new(field: &str, issue: impl fmt::Display) -> Self {
+        Self {
+            field: field.to_owned(),
+            issue: issue.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for StepError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "its {}: {}", self.field, self.issue)
+    }
+}
+
+/// A warning of the expression in `field`, as the user sees it.
+pub(super) fn warning_text(field: &str, warning: &Warning) -> String {
+    format!("{field}: {warning}")
+}
+
+impl Story<'_> {
+    /// Records the warnings of the expression in a step's `field`, and returns its result.
+    pub(super) fn evaluated<T>(&mut self, step: usize, field: &str, evaluated: Evaluated<T>) -> Result<T, StepError> {
+        for warning in &evaluated.warnings {
+            self.warn(step, warning_text(field, warning));
+        }
+        evaluated.result.map_err(|error| StepError::new(field, error))
+    }
+
+    /// Records a warning about a step, once.
+    pub(super) fn warn(&mut self, step: usize, text: String) {
+        let state = &mut self.state.steps[step];
+        if state.takes_warning(&text) {
+            state.warnings.push(text.clone());
+            self.commands.push(Command::Warn { step, text });
+        }
+    }
+}
