@@ -11,6 +11,7 @@ use jobs::queue::{self, NewJob};
 use jobs::{DbError, Next, Priority, Transaction};
 use lru::LruCache;
 use requests::Refusal;
+use requests::chain::Chain;
 use requests::stored::{json, text};
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,9 @@ pub(crate) struct CallBody {
     pub(crate) workflow: String,
     pub(crate) owner: String,
     pub(crate) order: Order,
+    /// The workflows that led to the call.
+    #[serde(default, skip_serializing_if = "Chain::is_empty")]
+    pub(crate) chain: Chain,
 }
 
 /// The body of a timer job. `job` is `None` for the workflow's deadline.
@@ -222,6 +226,7 @@ impl LockedWorkflow {
                     workflow: self.id.clone(),
                     owner: self.owner.clone(),
                     order,
+                    chain: self.state.chain.clone(),
                 };
                 let job = NewJob {
                     id: &job_id,

@@ -1,6 +1,7 @@
 //! The state of a workflow and its steps.
 
 use expr::{Json, Values};
+use requests::chain::Chain;
 use serde::{Deserialize, Serialize};
 
 use super::document::Definition;
@@ -75,6 +76,9 @@ pub(crate) struct State {
     /// Whether the end of another workflow triggered this one. If so, its own end triggers none, which prevents endless chains.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(crate) follows: bool,
+    /// The workflows that led to this one, and itself. Calls and notifications carry it.
+    #[serde(default, skip_serializing_if = "Chain::is_empty")]
+    pub(crate) chain: Chain,
     /// The final status once compensation has finished.
     pub(crate) ends_as: Option<Status>,
     /// Why it failed or was cancelled.
@@ -185,6 +189,7 @@ impl State {
             id: id.to_owned(),
             status: Status::Pending,
             follows: false,
+            chain: Chain::default(),
             ends_as: None,
             reason: None,
             input,
