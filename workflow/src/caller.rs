@@ -11,7 +11,6 @@ use jobs::{Clock, DbError, Handler, Next, Transaction};
 use requests::Refusal;
 use requests::stored::json;
 use serde::Deserialize;
-use serde_json::Value;
 
 use crate::callbacks::Callbacks;
 use crate::core::attempt::{AttemptResult, Earlier, KEYS_KNOWN_MS, judge};
@@ -42,7 +41,7 @@ pub(crate) struct Caller {
 #[derive(Debug, Deserialize)]
 struct TellBody {
     owner: String,
-    message: Value,
+    message: expr::Json,
 }
 
 impl Caller {
@@ -84,7 +83,7 @@ impl Caller {
     /// Submits a message to the distributor, if there is one.
     async fn tell(&self, key: &str, told: &TellBody) -> AttemptResult {
         if let Ok(None) = self.services.find(&told.owner, DISTRIBUTOR).await {
-            return AttemptResult::Done(Value::Null);
+            return AttemptResult::Done(expr::Json::Null);
         }
         let sent = Sending {
             owner: &told.owner,

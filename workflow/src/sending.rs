@@ -5,16 +5,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use access::Access;
+use expr::Json;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use jobs::{Database, DbError};
 use outbound::{Outbound, Reply, SHORT_REPLY_BYTES, SendError};
-use requests::checks::check_json;
 use serde_json::Value;
 use url::Url;
 
 use crate::core::attempt::AttemptResult;
 use crate::core::event::Purpose;
+use crate::core::size::check_size;
 use crate::own_services::{self, OwnServices};
 use crate::services::{self, ConfiguredServices, Service};
 
@@ -93,7 +94,7 @@ impl Services {
             method: sent.method,
             url: url.as_str(),
             headers,
-            body: parameters.map(Value::to_string).unwrap_or_default().into(),
+            body: parameters.map(Json::to_string).unwrap_or_default().into(),
             timeout: sent.timeout,
             reply_max_bytes: RESULT_MAX + 1,
         };
@@ -117,7 +118,7 @@ pub(crate) struct Sending<'a> {
     pub(crate) method: Method,
     pub(crate) path: &'a str,
     /// The body; for `GET` the query
-    pub(crate) parameters: Option<&'a Value>,
+    pub(crate) parameters: Option<&'a Json>,
     pub(crate) timeout: Duration,
     /// The idempotency key
     pub(crate) key: &'a str,
@@ -125,7 +126,7 @@ pub(crate) struct Sending<'a> {
 }
 
 /// The URL of a call. For `GET`, the parameters are its query.
-fn url(service: &Service, path: &str, parameters: Option<&Value>) -> Result<Url, String> {
+fn url(service: &Service, path: &str, parameters: Option<&Json>) -> Result<Url, String> {
     let base = service.url.trim_end_matches('/');
     let mut url = Url::parse(&format!("{base}/{}", path.trim_start_matches('/'))).map_err(|error| error.to_string())?;
     // Inserted values must not lead out of the service's URL.
@@ -138,12 +139,12 @@ fn url(service: &Service, path: &str, parameters: Option<&Value>) -> Result<Url,
     if climbs || !(is_inside || url.path().starts_with(base_url.path())) {
         return Err(format!("the path {path:?} leads elsewhere"));
     }
-    if let Some(Value::Object(parameters)) = parameters {
+    if let Some(Json::Object(parameters)) = parameters {
         let mut query = url.query_pairs_mut();
         for (name, value) in parameters {
             match value {
-                Value::Null => {}
-                Value::String(text) => drop(query.append_pair(name, text)),
+                Json::Null => {}
+                Json::String(text) => drop(query.append_pair(name, text)),
                 value => drop(query.append_pair(name, &value.to_string())),
             }
         }
@@ -185,7 +186,7 @@ pub(crate) fn means(reply: &Reply, purpose: Purpose) -> AttemptResult {
             Err(error) => AttemptResult::Unusable(error),
         },
         // A resource that does not exist needs no undo.
-        404 | 410 if matches!(purpose, Purpose::Undo(_)) => AttemptResult::Done(Value::Null),
+        404 | 410 if matches!(purpose, Purpose::Undo(_)) => AttemptResult::Done(Json::Null),
         401 | 403 | 404 | 408 => AttemptResult::Missing(error),
         409 => AttemptResult::Conflict(error),
         // A proxy answers 502 when the service behind it is down, and also when it fails in the middle of a request.
@@ -208,12 +209,12 @@ pub(crate) fn means(reply: &Reply, purpose: Purpose) -> AttemptResult {
 }
 
 /// Parses a response body. An empty body is null, and a body that is not JSON becomes a string.
-fn result(body: &[u8]) -> Result<Value, String> {
+fn result(body: &[u8]) -> Result<Json, String> {
     if body.iter().all(u8::is_ascii_whitespace) {
-        return Ok(Value::Null);
+        return Ok(Json::Null);
     }
     let result = serde_json::from_slice(body).unwrap_or_else(|_| String::from_utf8_lossy(body).into_owned().into());
-    check_json("the answer", &result, RESULT_MAX).map_err(|error| error.to_string())?;
+    check_size("the answer", &result, RESULT_MAX).map_err(|error| error.to_string())?;
     Ok(result)
 }
 
@@ -229,7 +230,8 @@ mod tests {
             url: "http://pay:9100/v1/".to_owned(),
             token_env: None,
         };
-        let shown = |path: &str, query: Option<Value>| url(&service, path, query.as_ref()).map(String::from);
+        let shown =
+            |path: &str, query: Option<Value>| url(&service, path, query.map(Json::from).as_ref()).map(String::from);
         assert_eq!(shown("charges/7", None).as_deref(), Ok("http://pay:9100/v1/charges/7"));
         let query = json!({ "zone": "A & B", "n": 5, "none": null });
         assert_eq!(

@@ -68,7 +68,7 @@ impl StartRequest {
         let (version, own) = if named.is_some() {
             (text("version")?, None)
         } else {
-            let definition = Definition::new(&body)?;
+            let definition = Definition::inline(&(&body).into())?;
             (None, Some((definition.id, definition.version)))
         };
         Ok(Self {
@@ -95,7 +95,11 @@ impl StartRequest {
         now: i64,
     ) -> Result<StartReceipt, Refusal> {
         let (id, version, document_hash) = match (&self.own, &self.named) {
-            (Some((id, version)), _) => (id.clone(), version.clone(), definitions::keep(tx, &self.document, now)?),
+            (Some((id, version)), _) => (
+                id.clone(),
+                version.clone(),
+                definitions::keep(tx, &(&self.document).into(), now)?,
+            ),
             (None, named) => {
                 let id = named.clone().unwrap_or_default();
                 let (version, hash) = definitions::find(tx, owner, &id, self.version.as_deref())?;
@@ -164,7 +168,7 @@ impl Start {
         }
         let id = Uuid::now_v7().to_string();
         let definition = engine.definition(tx, &self.document_hash)?;
-        let mut state = State::new(&id, &definition, self.input);
+        let mut state = State::new(&id, &definition, self.input.into());
         state.follows = self.follows;
         tx.execute(
             "INSERT INTO workflows (id, owner, idempotency_key, body_hash, definition_id, version, document_hash, status,
@@ -233,7 +237,7 @@ pub(crate) fn trigger(
             id,
             version,
             document_hash,
-            input: json!({ "id": event.id, "event": event.name, "key": event.key, "data": event.data }),
+            input: json!({ "id": event.id, "event": event.name, "key": event.key, "data": event.data.to_value() }),
             follows,
         };
         let triggered = StartBody {

@@ -53,9 +53,12 @@ impl LockedWorkflow {
             };
             queue::enqueue(tx, &job)?;
             self.next.has_others = true;
-            if step.is_none() && !state.follows {
-                let key = state.id.clone();
-                starts::trigger(tx, &self.owner, &ExternalEvent { id, name, key, data }, true, now)?;
+            if step.is_none() {
+                let (key, data) = (state.id.clone(), data.into());
+                let event = ExternalEvent { id, name, key, data };
+                if event.happen(tx, &self.owner, now)? && !state.follows {
+                    starts::trigger(tx, &self.owner, &event, true, now)?;
+                }
             }
         }
         Ok(())

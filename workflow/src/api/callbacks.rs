@@ -46,7 +46,7 @@ pub(super) async fn receive(
     let answer = match body {
         Body::Completed { result } => {
             check_json("result", &result, INPUT_MAX)?;
-            Outcome::Done(result)
+            Outcome::Done(result.into())
         }
         Body::Failed { error } => {
             Outcome::Refused(error.unwrap_or_else(|| "the service says that it failed".to_owned()))

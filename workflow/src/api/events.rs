@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::App;
 use crate::external_events::ExternalEvent;
+use crate::starts;
 
 /// The header with the id of a webhook message.
 const WEBHOOK_ID: &str = "webhook-id";
@@ -26,7 +27,7 @@ pub(super) struct Body {
     kind: Option<String>,
     key: Option<Value>,
     #[serde(default)]
-    data: Value,
+    data: expr::Json,
 }
 
 pub(super) async fn receive(
@@ -42,7 +43,7 @@ pub(super) async fn receive(
         .map(str::to_owned);
     let name = body.event.or(body.kind);
     let name = name.ok_or_else(|| Refusal::invalid("event", "missing; expected the name of the event"))?;
-    let key = match body.key.unwrap_or_else(|| body.data["id"].clone()) {
+    let key = match body.key.unwrap_or_else(|| body.data["id"].to_value()) {
         Value::Null => String::new(),
         Value::String(key) => key,
         Value::Number(key) => key.to_string(),
@@ -58,7 +59,12 @@ pub(super) async fn receive(
     let now = app.clock.now();
     let id = event.id.clone();
     app.store
-        .write(move |tx| event.happen(tx, &principal.tenant, now))
+        .write(move |tx| {
+            if event.happen(tx, &principal.tenant, now)? {
+                starts::trigger(tx, &principal.tenant, &event, false, now)?;
+            }
+            Ok(())
+        })
         .await?;
     Ok((StatusCode::ACCEPTED, Json(json!({ "id": id, "status": "accepted" }))))
 }

@@ -83,11 +83,7 @@ pub(super) async fn status(State(app): State<Arc<App>>, principal: Principal, Js
     each(body.workflow_ids, async |_, id| {
         let (engine, owner) = (Arc::clone(&app.engine), principal.tenant.clone());
         let status = app.store.read(move |tx| workflows::status(&engine, tx, &owner, &id));
-        let mut status = status.await?;
-        if let Some(fields) = status.as_object_mut() {
-            fields.remove("steps");
-        }
-        Ok(status)
+        Ok(json!(status.await?.without_steps()))
     })
     .await
 }

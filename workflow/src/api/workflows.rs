@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::{Answer, App};
 use crate::core::event::Event;
 use crate::starts::{INPUT_MAX, StartRequest};
-use crate::workflows::{self, Filter};
+use crate::workflows::{self, DetailsResponse, Filter, StatusResponse};
 
 /// Longest reason, in characters.
 const REASON_MAX: usize = 1_000;
@@ -64,7 +64,11 @@ pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal, Quer
     found.await.map(Json)
 }
 
-pub(super) async fn status(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn status(
+    State(app): State<Arc<App>>,
+    principal: Principal,
+    Path(id): Path<String>,
+) -> Result<Json<StatusResponse>, ApiError> {
     let engine = Arc::clone(&app.engine);
     let found = app
         .store
@@ -72,7 +76,11 @@ pub(super) async fn status(State(app): State<Arc<App>>, principal: Principal, Pa
     found.await.map(Json)
 }
 
-pub(super) async fn details(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
+pub(super) async fn details(
+    State(app): State<Arc<App>>,
+    principal: Principal,
+    Path(id): Path<String>,
+) -> Result<Json<DetailsResponse>, ApiError> {
     let engine = Arc::clone(&app.engine);
     let found = app
         .store
@@ -159,7 +167,7 @@ pub(super) async fn decide(
         step,
         option: body.decision.clone(),
         by: by.clone(),
-        data: body.data.clone(),
+        data: (&body.data).into(),
     })
     .await
 }
