@@ -19,6 +19,10 @@ pub(crate) const KEPT_MS: i64 = 7 * 86_400_000;
 /// Allowance for clock skew. An event stamped up to this long before a workflow began may still be meant for it.
 const CLOCKS_DIFFER_MS: i64 = 1_000;
 
+/// The names of the events with which workflows end begin with this, and have this many locks each.
+const END_PREFIX: &str = "workflow_";
+const END_LOCKS: u8 = 16;
+
 /// The body of a job that gives an event to a workflow.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Arrival {
@@ -64,12 +68,16 @@ pub(crate) struct ExternalEvent {
 impl Wait<'_> {
     /// Consumes the oldest matching event and returns its data. If there is none, registers the wait and returns `None`.
     pub(crate) fn begin(&self, tx: &mut dyn Transaction) -> Result<Option<Json>, DbError> {
-        lock(tx, self.owner, self.name)?;
+        lock(tx, self.owner, self.name, self.key)?;
         let key = self.key.unwrap_or_default();
+        // An `OR` of the two would not use the index of keys.
+        let has_key = if self.key.is_some() { "key = $3" } else { "$3 = ''" };
         let there = tx.query(
-            "SELECT id, data FROM events WHERE owner = $1 AND name = $2 AND ($3 = '' OR key = $3) AND created_at >= $4
-                 AND NOT EXISTS (SELECT 1 FROM events_taken WHERE workflow_id = $5 AND name = $2 AND event_id = events.id)
-             ORDER BY created_at, id LIMIT 1",
+            &format!(
+                "SELECT id, data FROM events WHERE owner = $1 AND name = $2 AND {has_key} AND created_at >= $4
+                     AND NOT EXISTS (SELECT 1 FROM events_taken WHERE workflow_id = $5 AND name = $2 AND event_id = events.id)
+                 ORDER BY created_at, id LIMIT 1"
+            ),
             &[
                 self.owner.into(),
                 self.name.into(),
@@ -107,11 +115,23 @@ pub(crate) fn take(tx: &mut dyn Transaction, workflow: &str, name: &str, event: 
 }
 
 /// Locks an event name until the commit. Other transactions that store or await such an event must wait.
-fn lock(tx: &mut dyn Transaction, owner: &str, name: &str) -> Result<(), DbError> {
-    tx.execute(
-        "INSERT INTO event_names (owner, name) VALUES ($1, $2) ON CONFLICT (owner, name) DO UPDATE SET name = excluded.name",
-        &[owner.into(), name.into()],
-    )?;
+///
+/// Every workflow ends with an event. So that the ends do not queue behind one row, their names have several locks, chosen by key.
+/// A wait for any key takes them all.
+fn lock(tx: &mut dyn Transaction, owner: &str, name: &str, key: Option<&str>) -> Result<(), DbError> {
+    // No name of an event has a line break.
+    let part = |number: u8| format!("{name}\n{}", number % END_LOCKS);
+    let locks = match key {
+        _ if !name.starts_with(END_PREFIX) => vec![name.to_owned()],
+        Some(key) => vec![part(key.bytes().fold(0, u8::wrapping_add))],
+        None => (0..END_LOCKS).map(part).collect(),
+    };
+    for lock in locks {
+        tx.execute(
+            "INSERT INTO event_names (owner, name) VALUES ($1, $2) ON CONFLICT (owner, name) DO UPDATE SET name = excluded.name",
+            &[owner.into(), lock.into()],
+        )?;
+    }
     Ok(())
 }
 
@@ -155,7 +175,7 @@ impl ExternalEvent {
 
     /// Stores the event once. Each workflow that waits for it gets it in a job of its own. False if it was stored before.
     pub(crate) fn happen(&self, tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<bool, Refusal> {
-        lock(tx, owner, &self.name)?;
+        lock(tx, owner, &self.name, Some(&self.key))?;
         let stored = tx.execute(
             "INSERT INTO events (id, owner, name, key, data, created_at) VALUES ($1, $2, $3, $4, $5, $6)
              ON CONFLICT (owner, name, id) DO NOTHING",
