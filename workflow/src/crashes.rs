@@ -158,7 +158,7 @@ fn start(engine: &Engine, tx: &mut dyn Transaction) -> Result<bool, Refusal> {
         id: definition.id,
         version: definition.version,
         document_hash: definitions::keep(tx, &document, 1)?,
-        input: Json::Null,
+        input: serde_json::Value::Null,
         key: "once".to_owned(),
         body_hash: String::new(),
         follows: false,

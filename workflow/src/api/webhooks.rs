@@ -50,7 +50,7 @@ pub(super) async fn register(
         service: DISTRIBUTOR,
         method: Method::POST,
         path: "destinations/register",
-        parameters: Some(&destination),
+        parameters: Some(&destination.into()),
         timeout: TIMEOUT,
         key: &name,
         headers: HeaderMap::new(),
