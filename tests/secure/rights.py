@@ -16,6 +16,7 @@ COMMON = [
     (r"GET (/api/v1)?/(metrics|health/detailed)", "metrics"),
     (r"(GET|DELETE) /session", ANY),
     (r"\w+ /keys.*|GET /audit|GET /rights", ""),
+    (r"\w+ /api/v1/(distribution|workflows)/backup.*", ""),
 ]
 TABLES = {
     "gateway": [
@@ -35,6 +36,7 @@ TABLES = {
     ],
     "kvstore_a": [(r"GET /ready/voting", PUBLIC), (r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock).*", "")],
     "distributor": [
+        (r"GET /api/v1/distribution/without-creator", STAFF),
         (r"GET /api/v1/(distribution|destinations|reporting)/.*", f"customer {STAFF}"),
         (r"POST /api/v1/distribution/(export|erase)", ""),
         (r"\w+ /api/v1/distribution/.*", "operator"),

@@ -1,0 +1,179 @@
+//! Serves the routes of [`crate::protocol`].
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use access::Access;
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::{self, Stream, StreamExt as _};
+use jobs::{DbError, Transaction};
+use requests::{Refusal, with_own_errors};
+use serde::Serialize;
+use service::auth::Right;
+use service::http::{ApiError, Json, Routes, Server, health, serve_router};
+use service::metrics::Metrics;
+use service::{Shutdown, Tasks};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+
+use crate::export::{self, Output};
+use crate::protocol::{Begin, Finish, HOLD_MAX_SEC, HoldRequest, Line, PAGE_MAX_BYTES, Rows, Status};
+use crate::tables::WORKERS;
+use crate::{Snapshots, import};
+
+/// A page, with room for the rest of its request.
+const BODY_MAX_BYTES: usize = PAGE_MAX_BYTES + (64 << 10);
+/// Lines of a snapshot that may wait for the client.
+const BUFFERED_LINES: usize = 4;
+/// The interval of the line breaks that confirm a hold. Writing them also detects a closed connection.
+const CONFIRM_EVERY: Duration = Duration::from_millis(20);
+/// Longer than the interval of a worker's heartbeat.
+const HEARTBEAT_WAIT: Duration = Duration::from_secs(3);
+
+const WAITING: &str = "this service only accepts a restore; run `dronedispatch restore` to its end, then restart the service \
+                       without FOR_RESTORE";
+
+#[derive(Serialize)]
+struct Accepted {}
+
+pub(crate) fn routes(snapshots: &Snapshots) -> Routes {
+    let path = |route| format!("{}{route}", snapshots.service.path());
+    let mut routes = Routes::new()
+        .get(&path(""), Right::Admin, status)
+        .post(&path("/hold"), Right::Admin, hold)
+        .post(&path("/snapshot"), Right::Admin, snapshot);
+    if snapshots.accepts_restore {
+        routes = routes
+            .post(&path("/restore/begin"), Right::Admin, begin)
+            .post(&path("/restore/rows"), Right::Admin, add_rows)
+            .post(&path("/restore/finish"), Right::Admin, finish);
+    }
+    routes.with_state(snapshots.clone())
+}
+
+pub(crate) async fn serve_restore(snapshots: Snapshots, listener: TcpListener, access: &Access, shutdown: Shutdown) {
+    const REST: &str = "/api/v1/{*rest}";
+    if snapshots.is_half_restored().await.unwrap_or(false) {
+        tracing::warn!(service = %snapshots.service, "the database holds only a part of a backup: {WAITING}");
+    } else {
+        tracing::info!(service = %snapshots.service, "{WAITING}");
+    }
+    let tasks = Tasks::new(shutdown.clone());
+    access.start(&tasks);
+    tasks.check("restore", Duration::ZERO).failed(WAITING);
+    let reject = || async { ApiError::unavailable(WAITING).retry_after_sec(10) };
+    let routes = routes(&snapshots)
+        .get("/health", Right::Public, health)
+        .get("/health/live", Right::Public, health)
+        .get(REST, Right::Public, reject)
+        .post(REST, Right::Public, reject)
+        .put(REST, Right::Public, reject)
+        .delete(REST, Right::Public, reject);
+    let metrics = Metrics::new(snapshots.service.name());
+    let router = Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(routes);
+    serve_router(listener, with_own_errors(router), access.limits(), shutdown).await;
+    tasks.stop().await;
+}
+
+async fn status(State(snapshots): State<Snapshots>) -> Result<Json<Status>, ApiError> {
+    let (schema, accepts_restore) = (snapshots.schema, snapshots.accepts_restore);
+    let status = snapshots.db.read::<_, Refusal>(move |tx| {
+        Ok(Status {
+            version: schema.newest_version(),
+            accepts_restore,
+            is_empty: schema.is_empty(tx)?,
+            restore: import::progress(tx, schema)?.map(|progress| progress.restore),
+        })
+    });
+    Ok(Json(status.await?))
+}
+
+/// The hold lasts as long as the response. So it needs no second request, which lb might send to another process.
+async fn hold(State(snapshots): State<Snapshots>, Json(request): Json<HoldRequest>) -> Result<Response, ApiError> {
+    if !(1..=HOLD_MAX_SEC).contains(&request.timeout_sec) {
+        let issue = format!("it is {}; expected 1 to {HOLD_MAX_SEC}", request.timeout_sec);
+        return Err(Refusal::invalid("timeout_sec", issue).into());
+    }
+    let timeout = Duration::from_secs(request.timeout_sec);
+    let deadline = Instant::now() + timeout;
+    let hold = snapshots.db.hold_results(timeout).await.map_err(Refusal::from)?;
+    Ok(streamed(stream::unfold(hold, move |hold| async move {
+        sleep(CONFIRM_EVERY).await;
+        (Instant::now() < deadline && hold.is_held()).then(|| (b"\n".to_vec(), hold))
+    })))
+}
+
+async fn snapshot(State(snapshots): State<Snapshots>) -> Result<Response, ApiError> {
+    let permit = Arc::clone(&snapshots.exports).try_acquire_owned();
+    let permit = permit.map_err(|_| ApiError::unavailable("other backups are running").retry_after_sec(10))?;
+    let (sender, mut lines) = mpsc::channel(BUFFERED_LINES);
+    tokio::spawn(async move {
+        let (schema, output) = (snapshots.schema, Output(sender.clone()));
+        let exported = snapshots.db.snapshot(move |tx| export::run(tx, schema, &output));
+        if let Err(error) = exported.await {
+            tracing::warn!(%error, "a snapshot is incomplete");
+            // This fails only if the client has gone.
+            drop(sender.send(Err(error)).await);
+        }
+        drop(permit);
+    });
+    let head = lines.recv().await;
+    let head = head.ok_or_else(|| ApiError::internal("the snapshot has not begun"))??;
+    let rest = stream::poll_fn(move |context| lines.poll_recv(context)).map(|line| {
+        line.unwrap_or_else(|error| {
+            let detail = ApiError::from(error).detail;
+            export::encode(&Line::Failed { detail })
+        })
+    });
+    Ok(streamed(stream::iter([head]).chain(rest)))
+}
+
+fn streamed(lines: impl Stream<Item = Vec<u8>> + Send + 'static) -> Response {
+    let body = Body::from_stream(lines.map(Ok::<_, Infallible>));
+    // Without the second header, nginx would hold the lines back.
+    let headers = [
+        ("content-type", "text/plain; charset=utf-8"),
+        ("x-accel-buffering", "no"),
+    ];
+    (headers, body).into_response()
+}
+
+async fn begin(State(snapshots): State<Snapshots>, Json(begin): Json<Begin>) -> Result<Json<Status>, ApiError> {
+    if is_in_use(&snapshots).await.map_err(Refusal::from)? {
+        return Err(ApiError::conflict(format!(
+            "another {} works on this database; stop it, or start it with FOR_RESTORE=1 too",
+            snapshots.service
+        )));
+    }
+    let schema = snapshots.schema;
+    snapshots.db.write(move |tx| import::begin(tx, schema, &begin)).await?;
+    status(State(snapshots)).await
+}
+
+/// Whether the heartbeat of a worker changes. A worker that was killed leaves its row behind.
+async fn is_in_use(snapshots: &Snapshots) -> Result<bool, DbError> {
+    let beats = |tx: &mut dyn Transaction| tx.query(&format!("SELECT name, beat FROM {WORKERS} ORDER BY name"), &[]);
+    let before = snapshots.db.read(beats).await?;
+    if before.is_empty() || !snapshots.db.is_shared() {
+        return Ok(false);
+    }
+    sleep(HEARTBEAT_WAIT).await;
+    Ok(snapshots.db.read(beats).await? != before)
+}
+
+async fn add_rows(State(snapshots): State<Snapshots>, Json(rows): Json<Rows>) -> Result<Json<Accepted>, ApiError> {
+    let schema = snapshots.schema;
+    snapshots.db.write(move |tx| import::add(tx, schema, &rows)).await?;
+    Ok(Json(Accepted {}))
+}
+
+async fn finish(State(snapshots): State<Snapshots>, Json(finish): Json<Finish>) -> Result<Json<Status>, ApiError> {
+    let schema = snapshots.schema;
+    let finished = snapshots.db.write(move |tx| import::finish(tx, schema, &finish));
+    finished.await?;
+    status(State(snapshots)).await
+}

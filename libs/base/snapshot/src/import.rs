@@ -1,0 +1,163 @@
+//! Writes a snapshot into an empty database, one transaction for each page.
+//!
+//! The tables are made again as they were at the snapshot's version, and the later migrations run after the last row. So the rows of
+//! an older program are migrated exactly as its database would be.
+//!
+//! The table `restore_progress` changes in the same transactions. It exists only in databases that were restored.
+
+use jobs::db::{MigrationError, Migrations, Value};
+use jobs::{DbError, Transaction};
+use requests::Refusal;
+
+use crate::protocol::{BackupId, Begin, Finish, Page, Restore, Rows};
+use crate::tables::{Schema, quoted, stored_version, unsigned};
+
+const PROGRESS: &str = "restore_progress";
+
+/// The one row of [`PROGRESS`].
+pub(crate) struct Progress {
+    pub(crate) restore: Restore,
+    version: usize,
+    rows: u64,
+}
+
+/// The last restore into this database, if there was one.
+pub(crate) fn progress(tx: &mut dyn Transaction, schema: Schema) -> Result<Option<Progress>, DbError> {
+    if !schema.catalog(tx)?.iter().any(|table| table.name == PROGRESS) {
+        return Ok(None);
+    }
+    let sql = format!("SELECT backup, is_finished, version, loaded_rows FROM {PROGRESS}");
+    let Some(row) = tx.query(&sql, &[])?.pop() else {
+        return Ok(None);
+    };
+    Ok(Some(Progress {
+        restore: Restore {
+            backup: BackupId(row.get(0)?),
+            is_finished: row.get(1)?,
+        },
+        version: unsigned(row.get(2)?)?,
+        rows: unsigned(row.get(3)?)?,
+    }))
+}
+
+pub(crate) fn is_unfinished(tx: &mut dyn Transaction, schema: Schema) -> Result<bool, DbError> {
+    Ok(progress(tx, schema)?.is_some_and(|progress| !progress.restore.is_finished))
+}
+
+pub(crate) fn begin(tx: &mut dyn Transaction, schema: Schema, begin: &Begin) -> Result<(), Refusal> {
+    let steps = schema.migrations.0.get(..begin.version);
+    let steps = steps.filter(|steps| !steps.is_empty()).ok_or_else(|| {
+        let (version, newest) = (begin.version, schema.newest_version());
+        Refusal::invalid(
+            "version",
+            format!("it is {version}, and this program knows 1 to {newest}; use the program that made the backup"),
+        )
+    })?;
+    // The rows of an unfinished restore are all from a backup, because the service does not run on them.
+    if !is_unfinished(tx, schema)? && !schema.is_empty(tx)? {
+        return Err(Refusal::Conflict(
+            "the database has data; expected an empty one".to_owned(),
+        ));
+    }
+    for table in schema.tables(tx)?.iter().rev() {
+        tx.execute(&format!("DROP TABLE \"{}\"", table.name), &[])?;
+    }
+    tx.execute("DELETE FROM schema_version", &[])?;
+    migrate(tx, schema, Migrations(steps))?;
+    // The snapshot has its own copy of the rows that migrations insert.
+    for table in schema.tables(tx)?.iter().rev() {
+        tx.execute(&format!("DELETE FROM \"{}\"", table.name), &[])?;
+    }
+    let columns =
+        "backup TEXT NOT NULL, is_finished BIGINT NOT NULL, version BIGINT NOT NULL, loaded_rows BIGINT NOT NULL";
+    tx.execute(&format!("CREATE TABLE IF NOT EXISTS {PROGRESS} ({columns})"), &[])?;
+    tx.execute(&format!("DELETE FROM {PROGRESS}"), &[])?;
+    tx.execute(
+        &format!("INSERT INTO {PROGRESS} SELECT $1, 0, version, 0 FROM schema_version"),
+        &[(&begin.backup.0).into()],
+    )?;
+    Ok(())
+}
+
+pub(crate) fn add(tx: &mut dyn Transaction, schema: Schema, rows: &Rows) -> Result<(), Refusal> {
+    let progress = progress_of(tx, schema, &rows.backup)?;
+    let end = rows.offset.saturating_add(rows.page.rows.len() as u64);
+    if end <= progress.rows {
+        // The response to an earlier request was lost.
+        return Ok(());
+    }
+    check_next(tx, &progress, rows.offset)?;
+    // The condition lets only one of two concurrent requests through.
+    let advanced = tx.execute(
+        &format!("UPDATE {PROGRESS} SET loaded_rows = $1 WHERE loaded_rows = $2"),
+        &[end.cast_signed().into(), rows.offset.cast_signed().into()],
+    )?;
+    if advanced == 0 {
+        return Ok(());
+    }
+    insert(tx, schema, &rows.page)
+}
+
+pub(crate) fn finish(tx: &mut dyn Transaction, schema: Schema, finish: &Finish) -> Result<(), Refusal> {
+    let progress = progress_of(tx, schema, &finish.backup)?;
+    if progress.restore.is_finished {
+        return Ok(());
+    }
+    check_next(tx, &progress, finish.rows)?;
+    tx.execute(&format!("UPDATE {PROGRESS} SET is_finished = 1"), &[])?;
+    migrate(tx, schema, schema.migrations)
+}
+
+fn progress_of(tx: &mut dyn Transaction, schema: Schema, backup: &BackupId) -> Result<Progress, Refusal> {
+    let progress = progress(tx, schema)?.filter(|progress| progress.restore.backup == *backup);
+    progress.ok_or_else(|| Refusal::Conflict(format!("no restore of the backup {:?} has begun", backup.0)))
+}
+
+/// Checks that the restore has stopped exactly where the client continues.
+fn check_next(tx: &mut dyn Transaction, progress: &Progress, sent: u64) -> Result<(), Refusal> {
+    let why = if progress.restore.is_finished {
+        "the restore has finished".to_owned()
+    } else if progress.rows != sent {
+        format!("{} rows have arrived; expected {sent}", progress.rows)
+    } else if stored_version(tx)? != progress.version {
+        "the service was restarted and has migrated its tables".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::Conflict(why))
+}
+
+fn insert(tx: &mut dyn Transaction, schema: Schema, page: &Page) -> Result<(), Refusal> {
+    // The names become a part of SQL, so only those of the catalog are accepted.
+    let tables = schema.tables(tx)?;
+    let table = tables.iter().find(|table| table.name == page.table);
+    let table = table.ok_or_else(|| Refusal::invalid("page.table", format!("there is no table {:?}", page.table)))?;
+    // The queue's tables are always at their newest version, so an older snapshot may lack columns there.
+    if page.columns.is_empty() || !page.columns.iter().all(|column| table.columns.contains(column)) {
+        let issue = format!("they are {:?}; expected some of {:?}", page.columns, table.columns);
+        return Err(Refusal::invalid("page.columns", issue));
+    }
+    let width = page.columns.len();
+    let places: Vec<_> = (1..=width).map(|number| format!("${number}")).collect();
+    let (name, columns, places) = (&table.name, quoted(&page.columns), places.join(", "));
+    let sql = format!("INSERT INTO \"{name}\" ({columns}) VALUES ({places})");
+    for (index, row) in page.rows.iter().enumerate() {
+        if row.len() != width {
+            let issue = format!("it has {} values; expected {width}", row.len());
+            return Err(Refusal::invalid(format!("page.rows[{index}]"), issue));
+        }
+        tx.send(&sql, &row.iter().map(Value::from).collect::<Vec<_>>())?;
+    }
+    Ok(())
+}
+
+fn migrate(tx: &mut dyn Transaction, schema: Schema, migrations: Migrations) -> Result<(), Refusal> {
+    if schema.is_postgres {
+        // A step may take long on full tables.
+        tx.execute("SET LOCAL statement_timeout TO 0", &[])?;
+    }
+    migrations.run(tx).map_err(|error| match error {
+        MigrationError::Db(error) => error.into(),
+        other => Refusal::Conflict(other.to_string()),
+    })
+}
