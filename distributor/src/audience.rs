@@ -58,7 +58,7 @@ impl Audience {
         vault: &Vault,
         now: i64,
     ) -> Result<Routing, Refusal> {
-        let decision = rules::decide(&self.rules, event, &self.destinations);
+        let decision = rules::decide(&self.rules, event, &self.destinations, tx, now)?;
         if decision.is_dropped {
             return Ok(Routing::default());
         }
@@ -72,9 +72,9 @@ impl Audience {
         let wanting = self.destinations.iter().filter(|known| known.wants(event));
         let mut receivers: Vec<Receiver> = wanting.map(Receiver::from).collect();
         receivers.extend(decision.receivers);
-        let values = LazyCell::new(|| event.values());
+        let inputs = LazyCell::new(|| event.inputs());
         for listener in &self.listeners {
-            if listener.wants(event, &values) {
+            if listener.wants(event, &inputs, tx, now)? {
                 receivers.extend(listener.hear(event, &self.destinations, tx, vault, now)?);
             }
         }

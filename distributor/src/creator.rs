@@ -7,7 +7,7 @@ use jobs::DbError;
 use jobs::db::{Row, Value};
 use requests::Refusal;
 use serde::{Deserialize, Serialize};
-use service::auth::{Principal, Right};
+use service::auth::Principal;
 
 /// Who made a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,10 +24,10 @@ pub(crate) enum Creator {
 impl Creator {
     /// The creator of what this sender makes.
     pub(crate) fn of(principal: &Principal) -> Self {
-        if principal.may(Right::View) {
-            Self::Staff
-        } else {
+        if principal.is_customer() {
             Self::Customer
+        } else {
+            Self::Staff
         }
     }
 

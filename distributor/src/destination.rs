@@ -10,6 +10,7 @@ use requests::checks::{ITEMS_MAX, check_name, check_texts, is_short};
 use requests::object::object_or_null;
 use requests::stored::{json, text};
 use serde::{Deserialize, Deserializer, Serialize};
+use service::http::Warnings;
 use uuid::Uuid;
 
 use crate::audit;
@@ -17,6 +18,8 @@ use crate::caller::Caller;
 use crate::channels::{Access, Channels, Configuration, Protocol};
 use crate::creator::Creator;
 use crate::health::{self, HealthCheck};
+use crate::ignored;
+use crate::patterns::{self, Events};
 use crate::vault::Vault;
 
 /// How long the old secrets still sign after a rotation.
@@ -55,8 +58,26 @@ pub(crate) struct ConfigurationChange {
     method: Option<String>,
     headers: Option<BTreeMap<String, String>>,
     events: Option<Vec<String>>,
-    #[serde(flatten)]
-    access: Access,
+    // The fields of `Access`. Flattening it would hide unknown fields from the warnings.
+    region: Option<String>,
+    access_key: Option<String>,
+    secret_key: Option<String>,
+    host_key: Option<String>,
+    password: Option<String>,
+    private_key: Option<String>,
+}
+
+impl ConfigurationChange {
+    fn access(&self) -> Access {
+        Access {
+            region: self.region.clone(),
+            access_key: self.access_key.clone(),
+            secret_key: self.secret_key.clone(),
+            host_key: self.host_key.clone(),
+            password: self.password.clone(),
+            private_key: self.private_key.clone(),
+        }
+    }
 }
 
 /// Renames fields in the body that the receiver gets.
@@ -165,9 +186,9 @@ impl Registration {
             ("headers", !old.headers.is_empty() && change.headers.is_none()),
             (
                 "secret_key",
-                old.access.secret_key.is_some() && change.access.secret_key.is_none(),
+                old.access.secret_key.is_some() && change.secret_key.is_none(),
             ),
-            ("password", old.access.has_login() && !change.access.has_login()),
+            ("password", old.access.has_login() && !change.access().has_login()),
         ];
         match kept.iter().find(|(_, is_kept)| *is_kept) {
             Some((field, _)) => Err(Refusal::invalid(
@@ -275,12 +296,12 @@ impl Registration {
             },
             Some(change) => Configuration {
                 protocol,
+                access: change.access().applied_to(old.configuration.access),
                 endpoint: change.endpoint.unwrap_or(old.configuration.endpoint),
                 method: change.method.unwrap_or(old.configuration.method),
                 headers: change.headers.unwrap_or(old.configuration.headers),
                 events: change.events.unwrap_or(old.configuration.events),
                 formats: old.configuration.formats,
-                access: change.access.applied_to(old.configuration.access),
             },
         };
         if is_reconfigured {
@@ -330,6 +351,17 @@ impl Destination {
             checked_at: row.get(15)?,
             creator: Creator::read(row, 16)?,
         })
+    }
+
+    /// Warns of the parts of its configuration that have no effect.
+    pub(crate) fn warn(&self, warnings: &Warnings) {
+        ignored::warn("configuration.", &self.configuration, warnings);
+        patterns::warn(
+            "configuration.events",
+            &self.configuration.events,
+            Events::Published(self.creator),
+            warnings,
+        );
     }
 
     /// The secrets that sign at this time.

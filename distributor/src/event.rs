@@ -1,11 +1,11 @@
 //! Events, their values for expressions, and patterns for their names.
 
-use expr::Values;
+use expr::{Json, Values};
 use requests::chain::Chain;
 use requests::checks::show_time;
-use serde_json::{Value, json};
 
 use crate::creator::Creator;
+use crate::diagnostics::Diagnostics;
 
 /// Longest payload, in bytes.
 pub(crate) const PAYLOAD_MAX: usize = 1024 * 1024;
@@ -27,19 +27,48 @@ pub(crate) struct Event<'a> {
 }
 
 impl Event<'_> {
-    /// The values for expressions. `data` is null if `Value` cannot represent the payload.
-    pub(crate) fn values(&self) -> Values {
-        let data = serde_json::from_str(self.payload).unwrap_or_default();
-        values(Some(self.kind), Some(self.at), &data)
+    pub(crate) fn inputs(&self) -> Inputs {
+        Inputs::new(Some(self.kind), Some(self.at), self.payload)
     }
 }
 
 /// What expressions can name: the fields of a message, as receivers of webhooks get it. `payload` is another name of `data`.
 pub(crate) const NAMES: [&str; 4] = ["type", "timestamp", "data", "payload"];
 
-/// The values of a message with these fields.
-pub(crate) fn values(kind: Option<&str>, at: Option<i64>, data: &Value) -> Values {
-    Values::new(&json!({ "type": kind, "timestamp": at.map(show_time), "data": data, "payload": data }))
+/// The values of a message, for expressions. Numbers keep their text.
+#[derive(Debug)]
+pub(crate) struct Inputs {
+    values: Values,
+    /// Why `data` is null: the payload is nested too deeply, or has an invalid escape.
+    unreadable: Option<serde_json::Error>,
+}
+
+impl Inputs {
+    /// `payload` is JSON.
+    pub(crate) fn new(kind: Option<&str>, at: Option<i64>, payload: &str) -> Self {
+        let (data, unreadable) = match payload.parse::<Json>() {
+            Ok(data) => (data, None),
+            Err(error) => (Json::Null, Some(error)),
+        };
+        let message = Json::object([
+            ("type", Json::from(kind)),
+            ("timestamp", Json::from(at.map(show_time))),
+            ("payload", data.clone()),
+            ("data", data),
+        ]);
+        Self {
+            values: Values::from_json(&message),
+            unreadable,
+        }
+    }
+
+    /// The values for one evaluation.
+    pub(crate) fn values(&self, diagnostics: &mut Diagnostics) -> &Values {
+        if let Some(error) = &self.unreadable {
+            diagnostics.add(format!("a payload cannot be read, so data was null: {error}"));
+        }
+        &self.values
+    }
 }
 
 /// Whether `event` has the form of `pattern`, in which `*` stands for any text.

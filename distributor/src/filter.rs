@@ -1,11 +1,12 @@
 //! Filters that select the events for a subscription or a rule.
 
-use expr::{Condition, Values};
+use expr::Condition;
 use requests::Refusal;
 use requests::checks::check_texts;
 use serde::{Deserialize, Serialize};
 
-use crate::event::{NAMES, matches};
+use crate::diagnostics::Diagnostics;
+use crate::event::{Inputs, NAMES, matches};
 
 /// The field `filters` of a subscription, and `conditions` of a rule.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -16,7 +17,7 @@ pub(crate) struct Filters {
     pub(crate) events: Vec<String>,
     /// An expression that must be true for the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    when: Option<String>,
+    pub(crate) when: Option<String>,
 }
 
 /// [`Filters`] with the condition parsed.
@@ -27,17 +28,20 @@ pub(crate) struct Filter {
 }
 
 impl Filters {
-    /// Validates the filters and parses the condition. `field` is their path in the request.
-    pub(crate) fn filter(&self, field: &str) -> Result<Filter, Refusal> {
+    /// Validates new filters. `field` is their path in the request.
+    pub(crate) fn check(&self, field: &str) -> Result<(), Refusal> {
         check_texts(&format!("{field}.events"), &self.events)?;
-        let read = |when: &String| {
-            let refuse = |error| Refusal::invalid(format!("{field}.when"), format!("{when:?}: {error}"));
-            Condition::new(when, &NAMES).map_err(refuse)
-        };
-        Ok(Filter {
+        let Some(when) = &self.when else { return Ok(()) };
+        let refuse = |error| Refusal::invalid(format!("{field}.when"), format!("{when:?}: {error}"));
+        Condition::new(when, &NAMES).map(drop).map_err(refuse)
+    }
+
+    /// Parses stored filters. A condition beyond the limits of expressions loads, and fails each time it is evaluated.
+    pub(crate) fn filter(&self) -> Filter {
+        Filter {
             events: self.events.clone(),
-            condition: self.when.as_ref().map(read).transpose()?,
-        })
+            condition: self.when.as_deref().map(Condition::stored),
+        }
     }
 }
 
@@ -56,8 +60,16 @@ impl Filter {
         self.condition.is_some()
     }
 
-    /// Whether the condition holds for the values of a message. Without one it does.
-    pub(crate) fn holds(&self, values: &Values) -> bool {
-        self.condition.as_ref().is_none_or(|condition| condition.holds(values))
+    /// Whether the condition holds for a message. Without a condition it does; if the condition fails, it does not.
+    pub(crate) fn holds(&self, inputs: &Inputs, diagnostics: &mut Diagnostics) -> bool {
+        let Some(condition) = &self.condition else { return true };
+        let evaluated = condition.evaluate(inputs.values(diagnostics));
+        diagnostics.value_of("when", evaluated, "an event did not match") == Some(true)
+    }
+
+    /// Why the condition fails for every message.
+    pub(crate) fn defect(&self) -> Option<String> {
+        let defect = self.condition.as_ref()?.defect()?;
+        Some(format!("when is not usable, so no event matches: {defect}"))
     }
 }

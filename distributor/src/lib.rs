@@ -13,6 +13,7 @@
 //! - `api`: the HTTP routes; `openapi`: its description
 //! - `caller`: who sends a request; `creator`: what customers may see; `unassigned`: rows without a creator
 //! - `destination`: who receives; `audience`: the receivers of an `event`; `subscriber`, `rules` and `filter`: what decides about that
+//! - `patterns` and `ignored`: warnings about a request; `diagnostics`: warnings from evaluating a stored filter
 //! - `submission` and `batch`: what programs ask to send; `distribution`: what is sent; `status` and `batch_progress`: what
 //!   became of it
 //! - `delivery`: one attempt and its result; `channels`: the protocols; `webhook`: the message; `health`: whether a
@@ -33,12 +34,15 @@ mod config;
 mod creator;
 mod delivery;
 mod destination;
+mod diagnostics;
 mod distribution;
 mod event;
 mod filter;
 mod health;
+mod ignored;
 mod openapi;
 mod orders;
+mod patterns;
 mod privacy;
 mod quota;
 mod reporting;

@@ -2,13 +2,15 @@
 //!
 //! A submission names the person in `metadata.data_subject`.
 
+use expr::Json;
 use jobs::{Transaction, queue};
 use requests::Refusal;
-use requests::checks::{KEY_MAX, is_line, time};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use requests::checks::{KEY_MAX, is_line, show_time};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::audit;
+use crate::diagnostics;
 use crate::distribution::refresh;
 use crate::vault::Vault;
 
@@ -23,7 +25,24 @@ const PAGE_BYTES: usize = 16 * 1024 * 1024;
 pub(crate) struct Person {
     data_subject: String,
     /// The cursor of an export: the last distribution id of the previous page.
-    after: Option<String>,
+    pub(crate) after: Option<String>,
+}
+
+/// The response of `POST /distribution/export`.
+#[derive(Debug, Serialize)]
+pub(crate) struct Export {
+    data_subject: String,
+    distributions: Vec<ExportedDistribution>,
+    /// The `after` of the next page.
+    next: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct ExportedDistribution {
+    distribution_id: String,
+    data_type: String,
+    submitted_at: String,
+    payload: Option<Json>,
 }
 
 /// Checks the name of a person.
@@ -36,7 +55,7 @@ pub(crate) fn check(field: &str, name: &str) -> Result<(), Refusal> {
 }
 
 /// One page of the distributions about a person, oldest first.
-pub(crate) fn export(tx: &mut dyn Transaction, owner: &str, person: &Person) -> Result<Value, Refusal> {
+pub(crate) fn export(tx: &mut dyn Transaction, owner: &str, person: &Person) -> Result<Export, Refusal> {
     check("data_subject", &person.data_subject)?;
     let after = person.after.as_deref().unwrap_or_default();
     let rows = tx.query(
@@ -61,17 +80,21 @@ pub(crate) fn export(tx: &mut dyn Transaction, owner: &str, person: &Person) -> 
         )?;
         let payload: Option<String> = payload.first().map(|row| row.get(0)).transpose()?;
         bytes += payload.as_ref().map_or(0, String::len);
-        found.push(json!({
-            "distribution_id": id,
-            "data_type": row.get::<String>(1)?,
-            "submitted_at": time(row, 2)?,
-            // A payload that `Value` cannot represent is exported as a string.
-            "payload": payload.map(|payload| serde_json::from_str(&payload).unwrap_or(Value::String(payload))),
-        }));
+        found.push(ExportedDistribution {
+            distribution_id: id.clone(),
+            data_type: row.get(1)?,
+            submitted_at: show_time(row.get(2)?),
+            // A payload that is nested too deeply for most parsers is exported as a string.
+            payload: payload.map(|payload| payload.parse().unwrap_or(Json::String(payload))),
+        });
         last = Some(id);
     }
     let next = last.filter(|_| found.len() < rows.len());
-    Ok(json!({ "data_subject": person.data_subject, "distributions": found, "next": next }))
+    Ok(Export {
+        data_subject: person.data_subject.clone(),
+        distributions: found,
+        next,
+    })
 }
 
 /// Deletes what was sent about a person, and what receivers answered. What has not arrived is cancelled. The distributions
@@ -118,6 +141,7 @@ pub(crate) fn erase(
         "DELETE FROM stream_events WHERE owner = $1 AND data_subject = $2",
         &[owner.into(), (&person.data_subject).into()],
     )?;
+    diagnostics::erase(tx, owner)?;
     let details = json!({ "distributions": rows.len() });
     audit::note(tx, owner, "erase", ("person", ""), &details, now)?;
     Ok(rows.len())

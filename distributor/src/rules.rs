@@ -3,7 +3,9 @@
 //! They apply to events of orders, and to submissions that name no destinations. The rule with the highest priority runs
 //! first. Where several rules set the same thing, the first one counts.
 
-use expr::Values;
+use std::cell::LazyCell;
+
+use expr::{Json, Template};
 use jobs::db::Row;
 use jobs::{DbError, Transaction};
 use requests::Refusal;
@@ -11,21 +13,26 @@ use requests::checks::{ITEMS_MAX, check_name, is_short};
 use requests::object::object;
 use requests::stored::{json, text};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
+use service::http::Warnings;
 use uuid::Uuid;
 
 use crate::audit;
 use crate::caller::Caller;
+use crate::creator::Creator;
 use crate::destination::TEXT_MAX;
+use crate::diagnostics::{Diagnostics, StoredWarnings, Subject};
 use crate::distribution::{PriorityName, Receiver};
-use crate::event::{Event, NAMES, PAYLOAD_MAX};
+use crate::event::{Event, Inputs, NAMES, PAYLOAD_MAX};
 use crate::filter::{Filter, Filters};
+use crate::patterns::{self, Events};
 use crate::subscriber::{Subscriber, destinations};
 
 /// Most rules of a tenant. All of them are looked at for each event.
 const RULES_MAX: i64 = 100;
 /// Longest template, in bytes of JSON.
 const TEMPLATE_MAX: usize = 16 * 1024;
+const COLUMNS: &str = "id, body, created_at, creator, warnings, warned_at";
 
 /// The body of `POST /distribution/rules` and of `PUT`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -62,17 +69,32 @@ struct Actions {
     priority: Option<PriorityName>,
     /// Takes the place of the payload. `${…}` stands for the value of an expression.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    template: Option<Value>,
+    template: Option<Json>,
 }
 
 /// A rule with its filter and template parsed.
 #[derive(Debug)]
 pub(crate) struct Ready {
+    id: String,
     rule: Rule,
     filter: Filter,
-    template: Option<expr::Template>,
+    template: Option<Template>,
     /// The rule does not apply to earlier events.
     created_at: i64,
+}
+
+/// The response of `GET /distribution/rules`.
+#[derive(Debug, Serialize)]
+pub(crate) struct RuleList {
+    rules: Vec<ListedRule>,
+}
+
+#[derive(Debug, Serialize)]
+struct ListedRule {
+    #[serde(flatten)]
+    rule: Rule,
+    #[serde(flatten)]
+    warnings: StoredWarnings,
 }
 
 /// What the rules have decided about an event.
@@ -86,19 +108,24 @@ pub(crate) struct Decision {
 }
 
 impl Rule {
-    fn ready(self, created_at: i64) -> Result<Ready, Refusal> {
-        let filter = self.conditions.filter("conditions")?;
-        let read = |template: &Value| {
-            let refuse = |error: expr::NoExpression| Refusal::invalid("actions.template", error.to_string());
-            expr::Template::new(template, &NAMES).map_err(refuse)
-        };
-        let template = self.actions.template.as_ref().map(read).transpose()?;
-        Ok(Ready {
-            rule: self,
-            filter,
-            template,
-            created_at,
-        })
+    /// Warns of what has no effect, or more effect than is likely meant.
+    pub(crate) fn warn(&self, warnings: &Warnings) {
+        let (conditions, actions) = (&self.conditions, &self.actions);
+        patterns::warn(
+            "conditions.events",
+            &conditions.events,
+            Events::Published(Creator::Staff),
+            warnings,
+        );
+        if !actions.drop {
+            return;
+        }
+        if !actions.destinations.is_empty() || actions.priority.is_some() || actions.template.is_some() {
+            warnings.add("actions: with drop, the other actions have no effect");
+        }
+        if self.enabled && conditions.events.is_empty() && conditions.when.is_none() {
+            warnings.add("conditions: there are none, so the rule drops every event");
+        }
     }
 
     /// Checks the fields. `registered` are the destinations of its owner.
@@ -136,7 +163,12 @@ impl Rule {
             Receiver::named(registered, name)
                 .map_err(|issue| Refusal::invalid(format!("actions.destinations[{index}]"), issue))?;
         }
-        self.clone().ready(0).map(drop)
+        self.conditions.check("conditions")?;
+        if let Some(template) = &actions.template {
+            Template::from_json(template, &NAMES)
+                .map_err(|error| Refusal::invalid("actions.template", error.to_string()))?;
+        }
+        Ok(())
     }
 
     /// Inserts a new rule, or replaces the one with the same name.
@@ -175,7 +207,8 @@ impl Rule {
             "INSERT INTO distribution_rules (id, owner, name, priority, is_enabled, body, created_at, updated_at, creator)
              VALUES ($1, $2, $3, $4, $5, $6, $7, $7, $8)
              ON CONFLICT (owner, name) DO UPDATE SET priority = excluded.priority, is_enabled = excluded.is_enabled,
-                 body = excluded.body, updated_at = excluded.updated_at, creator = excluded.creator",
+                 body = excluded.body, updated_at = excluded.updated_at, creator = excluded.creator,
+                 warnings = NULL, warned_at = NULL",
             &[
                 Uuid::now_v7().to_string().into(),
                 owner.into(),
@@ -193,11 +226,34 @@ impl Rule {
 }
 
 impl Ready {
-    /// Adds what this rule decides about an event, given also as the values that expressions read.
-    fn apply(&self, event: &Event<'_>, values: &Values, registered: &[Subscriber], decision: &mut Decision) {
-        let is_named = self.filter.is_open() || self.filter.names(event.kind);
-        if !is_named || self.created_at > event.at || !self.filter.holds(values) {
-            return;
+    /// Reads the first of [`COLUMNS`]. An expression beyond the limits loads, and fails when it is evaluated.
+    fn read(row: &Row) -> Result<Self, DbError> {
+        let rule: Rule = json(&row.get::<String>(1)?)?;
+        Ok(Self {
+            id: row.get(0)?,
+            filter: rule.conditions.filter(),
+            template: rule.actions.template.as_ref().map(Template::stored),
+            rule,
+            created_at: row.get(2)?,
+        })
+    }
+
+    /// Whether the event's type and time are those that the rule is for.
+    fn covers(&self, event: &Event<'_>) -> bool {
+        self.created_at <= event.at && (self.filter.is_open() || self.filter.names(event.kind))
+    }
+
+    /// Adds what this rule decides about an event that it covers.
+    fn apply(
+        &self,
+        event: &Event<'_>,
+        inputs: &Inputs,
+        registered: &[Subscriber],
+        decision: &mut Decision,
+    ) -> Diagnostics {
+        let mut diagnostics = Diagnostics::default();
+        if !self.filter.holds(inputs, &mut diagnostics) {
+            return diagnostics;
         }
         let actions = &self.rule.actions;
         decision.is_dropped |= actions.drop;
@@ -208,68 +264,91 @@ impl Ready {
             match Receiver::named(registered, name) {
                 Ok(_) if is_newer => {}
                 Ok(receiver) => decision.receivers.push(receiver),
-                Err(issue) => tracing::warn!(rule = self.rule.name, issue, "a destination of a rule gets nothing"),
+                Err(issue) => {
+                    diagnostics.add(format!("destinations: one got nothing: {issue}"));
+                    tracing::warn!(rule = self.rule.name, issue, "a destination of a rule gets nothing");
+                }
             }
         }
         decision.priority = decision.priority.or(actions.priority);
         if decision.payload.is_none() {
-            let filled = self.template.as_ref().map(|template| template.fill(values));
-            let filled = filled
-                .transpose()
-                .map(|payload| payload.map(|payload| payload.to_string()));
-            match filled {
-                Ok(Some(payload)) if payload.len() > PAYLOAD_MAX => {
-                    tracing::warn!(
-                        rule = self.rule.name,
-                        "the template of a rule was not used: its result is too long"
-                    );
-                }
-                Ok(payload) => decision.payload = payload,
-                Err(error) => tracing::warn!(rule = self.rule.name, %error, "the template of a rule was not used"),
-            }
+            decision.payload = self.render(inputs, &mut diagnostics);
         }
+        diagnostics
+    }
+
+    /// The JSON that replaces the payload. None if there is no template, or it fails.
+    fn render(&self, inputs: &Inputs, diagnostics: &mut Diagnostics) -> Option<String> {
+        let rendered = self.template.as_ref()?.render(inputs.values(diagnostics));
+        if let Err(error) = &rendered.result {
+            tracing::warn!(rule = self.rule.name, %error, "the template of a rule was not used");
+        }
+        let payload = diagnostics
+            .value_of("template", rendered, "a payload stayed as it was")?
+            .to_string();
+        if payload.len() > PAYLOAD_MAX {
+            tracing::warn!(
+                rule = self.rule.name,
+                "the template of a rule was not used: its result is too long"
+            );
+            diagnostics.add(format!(
+                "template: a result had more than {PAYLOAD_MAX} bytes, so the payload stayed as it was"
+            ));
+            return None;
+        }
+        Some(payload)
+    }
+
+    /// The faults that show without any event.
+    fn defects(&self) -> Vec<String> {
+        let of_template = self.template.as_ref().and_then(Template::defect);
+        let of_template =
+            of_template.map(|defect| format!("template is not usable, so payloads stay as they are: {defect}"));
+        self.filter.defect().into_iter().chain(of_template).collect()
     }
 }
 
-/// Lets all rules decide about an event.
-pub(crate) fn decide(rules: &[Ready], event: &Event<'_>, registered: &[Subscriber]) -> Decision {
-    let mut decision = Decision::default();
-    if !rules.is_empty() {
-        let values = event.values();
-        for rule in rules {
-            rule.apply(event, &values, registered, &mut decision);
-        }
+/// Lets all rules decide about an event, and stores their warnings.
+pub(crate) fn decide(
+    rules: &[Ready],
+    event: &Event<'_>,
+    registered: &[Subscriber],
+    tx: &mut dyn Transaction,
+    now: i64,
+) -> Result<Decision, DbError> {
+    let (mut decision, inputs) = (Decision::default(), LazyCell::new(|| event.inputs()));
+    for rule in rules.iter().filter(|rule| rule.covers(event)) {
+        let diagnostics = rule.apply(event, &inputs, registered, &mut decision);
+        diagnostics.record(Subject::Rule(&rule.id), tx, now)?;
     }
-    decision
+    Ok(decision)
 }
 
 /// The rules that the caller may see, highest priority first.
-pub(crate) fn all(tx: &mut dyn Transaction, caller: &Caller) -> Result<Vec<Rule>, DbError> {
-    let visible = format!("AND {}", caller.creator.visible("distribution_rules"));
-    Ok(read(tx, &caller.tenant, &visible)?
-        .into_iter()
-        .map(|(rule, _)| rule)
-        .collect())
+pub(crate) fn all(tx: &mut dyn Transaction, caller: &Caller) -> Result<RuleList, DbError> {
+    let listed = |row: &Row| {
+        let ready = Ready::read(row)?;
+        let warnings = StoredWarnings::read(row, 4)?.shown(caller.creator, Creator::read(row, 3)?, ready.defects());
+        Ok(ListedRule {
+            rule: ready.rule,
+            warnings,
+        })
+    };
+    let rows = select(tx, &caller.tenant, &caller.creator.visible("distribution_rules"))?;
+    let rules = rows.iter().map(listed).collect::<Result<_, DbError>>()?;
+    Ok(RuleList { rules })
 }
 
 /// The enabled rules of `owner`, highest priority first.
 pub(crate) fn in_use(tx: &mut dyn Transaction, owner: &str) -> Result<Vec<Ready>, DbError> {
-    let rules = read(tx, owner, "AND is_enabled = 1")?;
-    Ok(rules
-        .into_iter()
-        .map(|(rule, created_at)| rule.ready(created_at))
-        .collect::<Result<_, _>>()?)
+    select(tx, owner, "is_enabled = 1")?.iter().map(Ready::read).collect()
 }
 
-/// Rules, and when they were added.
-fn read(tx: &mut dyn Transaction, owner: &str, condition: &str) -> Result<Vec<(Rule, i64)>, DbError> {
-    let rows = tx.query(
+fn select(tx: &mut dyn Transaction, owner: &str, condition: &str) -> Result<Vec<Row>, DbError> {
+    tx.query(
         &format!(
-            "SELECT body, created_at FROM distribution_rules WHERE owner = $1 {condition} ORDER BY priority DESC, name"
+            "SELECT {COLUMNS} FROM distribution_rules WHERE owner = $1 AND {condition} ORDER BY priority DESC, name"
         ),
         &[owner.into()],
-    )?;
-    rows.iter()
-        .map(|row: &Row| Ok((json(&row.get::<String>(0)?)?, row.get(1)?)))
-        .collect()
+    )
 }

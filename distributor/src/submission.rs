@@ -6,9 +6,10 @@ use jobs::Transaction;
 use requests::Refusal;
 use requests::checks::{check_key, check_name, hash_of, is_line};
 use requests::object::{object, objects};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::json;
 use serde_json::value::RawValue;
+use service::http::Warnings;
 
 use crate::audience::{Audience, Routing};
 use crate::audit;
@@ -17,6 +18,7 @@ use crate::caller::Caller;
 use crate::channels::{Channels, Configuration, Protocol};
 use crate::distribution::{EXPIRES_AFTER_MS, NewDistribution, PriorityName, RETRIES, Receiver, refresh, unregistered};
 use crate::event::Event;
+use crate::ignored;
 use crate::privacy;
 use crate::subscriber::Subscriber;
 use crate::vault::Vault;
@@ -37,12 +39,22 @@ pub(crate) struct Submission {
     #[serde(default)]
     priority: PriorityName,
     payload: Box<RawValue>,
-    #[serde(default, deserialize_with = "objects")]
-    destinations: Vec<Target>,
+    /// None if the field is missing.
+    #[serde(default, deserialize_with = "some_objects", serialize_with = "list")]
+    destinations: Option<Vec<Target>>,
     #[serde(default, deserialize_with = "object")]
     metadata: Metadata,
     #[serde(default, deserialize_with = "object")]
     pub(crate) options: Options,
+}
+
+fn some_objects<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Vec<Target>>, D::Error> {
+    objects(field).map(Some)
+}
+
+/// A missing list and an empty one have the same hash, as in the hashes that are stored.
+fn list<S: Serializer>(targets: &Option<Vec<Target>>, serializer: S) -> Result<S::Ok, S::Error> {
+    targets.as_deref().unwrap_or_default().serialize(serializer)
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -116,15 +128,15 @@ impl Submission {
         if let Some(person) = &self.metadata.data_subject {
             privacy::check("metadata.data_subject", person)?;
         }
-        if self.destinations.len() > DESTINATIONS_MAX {
+        if self.targets().len() > DESTINATIONS_MAX {
             let issue = format!(
                 "{} destinations; at most {DESTINATIONS_MAX} are allowed",
-                self.destinations.len()
+                self.targets().len()
             );
             return Err(Refusal::invalid("destinations", issue));
         }
         let mut names = HashSet::new();
-        for (index, target) in self.destinations.iter().enumerate() {
+        for (index, target) in self.targets().iter().enumerate() {
             check_name(&format!("destinations[{index}].name"), &target.name)?;
             if !names.insert(&target.name) {
                 return Err(Refusal::invalid(
@@ -156,9 +168,39 @@ impl Submission {
         check_key(options.idempotency_key.as_deref())
     }
 
+    /// Warns of what has no effect, or more effect than is likely meant. `prefix` comes before the names of the fields.
+    pub(crate) fn warn(&self, prefix: &str, warnings: &Warnings) {
+        if self.destinations.as_ref().is_some_and(Vec::is_empty) {
+            warnings.add(format!(
+                "{prefix}destinations is empty, which means everybody who wants this data_type; leave it out if that is meant"
+            ));
+        }
+        for (index, target) in self.targets().iter().enumerate() {
+            let prefix = format!("{prefix}destinations[{index}].");
+            if let Some(configuration) = target.configuration() {
+                ignored::warn(&prefix, &configuration, warnings);
+                continue;
+            }
+            let fields = [
+                ("protocol", target.protocol.is_some()),
+                ("method", target.method.is_some()),
+                ("headers", !target.headers.is_empty()),
+            ];
+            for (field, _) in fields.into_iter().filter(|(_, is_set)| *is_set) {
+                warnings.add(format!(
+                    "{prefix}{field} has no effect without an endpoint; the registered destination has its own"
+                ));
+            }
+        }
+    }
+
+    fn targets(&self) -> &[Target] {
+        self.destinations.as_deref().unwrap_or_default()
+    }
+
     /// Whether it names no destinations, so that it goes to all who want it.
     pub(crate) fn is_published(&self) -> bool {
-        self.destinations.is_empty()
+        self.targets().is_empty()
     }
 
     /// The hash of the body. It detects an idempotency key that is reused with another body.
@@ -261,7 +303,7 @@ impl Submission {
             Receiver::named(registered, &target.name)
                 .map_err(|issue| Refusal::invalid(format!("destinations[{index}].name"), issue))
         };
-        self.destinations.iter().enumerate().map(receiver).collect()
+        self.targets().iter().enumerate().map(receiver).collect()
     }
 }
 

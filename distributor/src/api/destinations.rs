@@ -9,9 +9,9 @@ use requests::checks::{period, show_time};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use service::auth::Principal;
-use service::http::{ApiError, Json, Path, Query, detached};
+use service::http::{ApiError, Json, Path, Query, Warnings, detached};
 
-use super::{Answer, App};
+use super::{Answer, App, limiting};
 use crate::audit;
 use crate::caller::Caller;
 use crate::channels::Protocol;
@@ -66,10 +66,12 @@ fn with_secret(destination: &Destination) -> Value {
 pub(super) async fn register(
     State(app): State<Arc<App>>,
     caller: Caller,
+    warnings: Warnings,
     Json(registration): Json<Registration>,
 ) -> Result<Response, ApiError> {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let destination = registration.into_destination(caller.creator, &app.channels, &vault, now)?;
+    destination.warn(&warnings);
     let answer = with_secret(&destination);
     detached(async move {
         app.store
@@ -90,6 +92,7 @@ pub(super) async fn update(
     principal: Principal,
     caller: Caller,
     Path(id): Path<String>,
+    warnings: Warnings,
     Json(change): Json<Registration>,
 ) -> Answer {
     let (vault, channels, now) = (Arc::clone(&app.vault), app.channels.clone(), app.clock.now());
@@ -104,14 +107,15 @@ pub(super) async fn update(
                 let changed = change.clone().applied_to(old, caller.creator, &channels, now)?;
                 changed.store("update", tx, &vault, &caller.tenant, now)?;
                 jobs::queue::resume(tx, &changed.id, now)?;
-                Ok(shown(&changed))
+                Ok(changed)
             })
             .await?;
         app.look_for_subscribers().await;
         Ok(changed)
     })
     .await?;
-    Ok(Json(changed))
+    changed.warn(&warnings);
+    Ok(Json(shown(&changed)))
 }
 
 pub(super) async fn list(State(app): State<Arc<App>>, caller: Caller, Query(query): Query<ListQuery>) -> Answer {
@@ -161,9 +165,13 @@ pub(super) async fn replay(
     State(app): State<Arc<App>>,
     caller: Caller,
     Path(id): Path<String>,
+    warnings: Warnings,
     Json(failed): Json<Period>,
 ) -> Answer {
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
+    if failed.to.is_none() {
+        limiting::TO.reject_misspelt(&warnings)?;
+    }
     let between = period(("from", Some(&failed.from)), ("to", failed.to.as_deref()))?;
     let replayed = app
         .store

@@ -9,17 +9,17 @@ use requests::Refusal;
 use requests::checks::take_key;
 use serde_json::json;
 use service::auth::Principal;
-use service::http::{ApiError, Json, Path, Query, detached};
+use service::http::{ApiError, Json, Path, Query, Warnings, detached};
 use uuid::Uuid;
 
-use super::{Answer, App};
+use super::{Answer, App, limiting};
 use crate::audit::{self, AuditQuery};
 use crate::batch::Batch;
 use crate::batch_progress;
 use crate::caller::Caller;
 use crate::distribution;
-use crate::privacy::{self, Person};
-use crate::rules::{self, Rule};
+use crate::privacy::{self, Export, Person};
+use crate::rules::{self, Rule, RuleList};
 use crate::stats::{self, Period};
 use crate::status::{self, Filter};
 use crate::submission::{Receipt, Submission};
@@ -29,6 +29,7 @@ pub(super) async fn submit(
     State(app): State<Arc<App>>,
     principal: Principal,
     caller: Caller,
+    warnings: Warnings,
     headers: HeaderMap,
     Json(mut submission): Json<Submission>,
 ) -> Result<Response, ApiError> {
@@ -37,7 +38,11 @@ pub(super) async fn submit(
     // The transaction is retried if the commit's answer is lost. The key lets the retry find the first result.
     let key = &mut submission.options.idempotency_key;
     key.get_or_insert_with(|| Uuid::now_v7().to_string());
+    if submission.is_published() {
+        limiting::DESTINATIONS.reject_misspelt(&warnings)?;
+    }
     submission.check(&app.channels)?;
+    submission.warn("", &warnings);
     check_tenant_id(&principal, &submission)?;
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     let hash = submission.hash();
@@ -82,13 +87,18 @@ pub(super) async fn submit_batch(
     State(app): State<Arc<App>>,
     principal: Principal,
     caller: Caller,
+    warnings: Warnings,
     headers: HeaderMap,
     Json(mut batch): Json<Batch>,
 ) -> Result<Response, ApiError> {
     app.need_room()?;
     take_key(&headers, &mut batch.options.idempotency_key)?;
+    if batch.distributions.iter().any(Submission::is_published) {
+        limiting::DESTINATIONS.reject_misspelt(&warnings)?;
+    }
     batch.check(&app.channels)?;
-    for submission in &batch.distributions {
+    for (index, submission) in batch.distributions.iter().enumerate() {
+        submission.warn(&format!("distributions[{index}]."), &warnings);
         check_tenant_id(&principal, submission)?;
     }
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
@@ -171,21 +181,34 @@ pub(super) async fn replay(State(app): State<Arc<App>>, caller: Caller, Path(id)
 pub(super) async fn add_rule(
     State(app): State<Arc<App>>,
     caller: Caller,
+    warnings: Warnings,
     Json(rule): Json<Rule>,
 ) -> Result<(StatusCode, Json<Rule>), ApiError> {
-    Ok((StatusCode::CREATED, store_rule(app, caller, rule, true).await?))
+    Ok((
+        StatusCode::CREATED,
+        store_rule(app, caller, &warnings, rule, true).await?,
+    ))
 }
 
 /// Changes the rule with this name.
 pub(super) async fn change_rule(
     State(app): State<Arc<App>>,
     caller: Caller,
+    warnings: Warnings,
     Json(rule): Json<Rule>,
 ) -> Result<Json<Rule>, ApiError> {
-    store_rule(app, caller, rule, false).await
+    store_rule(app, caller, &warnings, rule, false).await
 }
 
-async fn store_rule(app: Arc<App>, caller: Caller, rule: Rule, is_new: bool) -> Result<Json<Rule>, ApiError> {
+async fn store_rule(
+    app: Arc<App>,
+    caller: Caller,
+    warnings: &Warnings,
+    rule: Rule,
+    is_new: bool,
+) -> Result<Json<Rule>, ApiError> {
+    limiting::CONDITIONS.reject_misspelt(warnings)?;
+    limiting::ENABLED.reject_misspelt(warnings)?;
     let (now, stored) = (app.clock.now(), rule.clone());
     detached(async move {
         app.store
@@ -195,12 +218,12 @@ async fn store_rule(app: Arc<App>, caller: Caller, rule: Rule, is_new: bool) -> 
         Ok(())
     })
     .await?;
+    rule.warn(warnings);
     Ok(Json(rule))
 }
 
-pub(super) async fn list_rules(State(app): State<Arc<App>>, caller: Caller) -> Answer {
-    let rules = app.store.read(move |tx| Ok(rules::all(tx, &caller)?)).await?;
-    Ok(Json(json!({ "rules": rules })))
+pub(super) async fn list_rules(State(app): State<Arc<App>>, caller: Caller) -> Result<Json<RuleList>, ApiError> {
+    app.store.read(move |tx| Ok(rules::all(tx, &caller)?)).await.map(Json)
 }
 
 pub(super) async fn stats(State(app): State<Arc<App>>, caller: Caller, Query(period): Query<Period>) -> Answer {
@@ -219,7 +242,11 @@ pub(super) async fn without_creator(State(app): State<Arc<App>>, caller: Caller)
 }
 
 /// Exports the data stored about a person.
-pub(super) async fn export(State(app): State<Arc<App>>, caller: Caller, Json(person): Json<Person>) -> Answer {
+pub(super) async fn export(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    Json(person): Json<Person>,
+) -> Result<Json<Export>, ApiError> {
     app.store
         .read(move |tx| privacy::export(tx, &caller.tenant, &person))
         .await
@@ -227,28 +254,49 @@ pub(super) async fn export(State(app): State<Arc<App>>, caller: Caller, Json(per
 }
 
 /// Deletes what is stored about a person.
-pub(super) async fn erase(State(app): State<Arc<App>>, caller: Caller, Json(person): Json<Person>) -> Answer {
-    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
+pub(super) async fn erase(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    warnings: Warnings,
+    Json(person): Json<Person>,
+) -> Answer {
+    if person.after.is_some() {
+        warnings.add("after has no effect; everything about the person is erased");
+    }
+    let now = app.clock.now();
     let erased = detached(async move {
         let mut erased = 0;
         loop {
-            let (vault, owner, person) = (Arc::clone(&vault), caller.tenant.clone(), person.clone());
-            let some = app
+            let (vault, owner, person) = (Arc::clone(&app.vault), caller.tenant.clone(), person.clone());
+            let batch = app
                 .store
                 .write(move |tx| privacy::erase(tx, &vault, &owner, &person, now))
-                .await?;
+                .await;
+            let some = batch.map_err(|error| {
+                if erased > 0 {
+                    partly_erased(erased, &error)
+                } else {
+                    error
+                }
+            })?;
             erased += some;
             if some < privacy::BATCH {
                 break;
             }
         }
-        app.store
-            .db
-            .scrub()
-            .await
-            .map_err(|error| ApiError::from(Refusal::from(error)))?;
+        let scrubbed = app.store.db.scrub().await;
+        scrubbed.map_err(|error| partly_erased(erased, &Refusal::from(error).into()))?;
         Ok(erased)
     })
     .await?;
     Ok(Json(json!({ "erased": erased })))
+}
+
+/// The error of an `erase` that failed after some of its transactions were committed.
+fn partly_erased(erased: usize, cause: &ApiError) -> ApiError {
+    let detail = format!(
+        "{erased} distributions were erased, but data may remain; repeat the request. The cause: {}",
+        cause.detail
+    );
+    ApiError::outcome_unknown(detail).retry_after_sec(1)
 }

@@ -3,6 +3,7 @@
 mod destinations;
 mod distributions;
 mod health;
+mod limiting;
 mod limits;
 mod reporting;
 mod stream;

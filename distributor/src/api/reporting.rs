@@ -8,39 +8,48 @@ use http::StatusCode;
 use jobs::DbError;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::http::{ApiError, Json, Path, detached};
+use service::http::{ApiError, Json, Path, Warnings, detached};
 use uuid::Uuid;
 
-use super::{Answer, App};
+use super::{Answer, App, limiting};
 use crate::caller::Caller;
-use crate::reporting::{self, DAY_MS, ReportType, Subscription, month_or_day};
+use crate::reporting::{self, DAY_MS, ListedSubscription, ReportType, Subscription};
 
 /// The body of `POST /reporting/deliver`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Demand {
     subscription_id: String,
     report_type: ReportType,
-    /// A month or a day; otherwise the last 24 hours.
+    /// A month or a day in the subscription's time zone; otherwise the last 24 hours.
     report_period: Option<String>,
 }
 
 pub(super) async fn subscribe(
     State(app): State<Arc<App>>,
     caller: Caller,
+    warnings: Warnings,
     Json(subscription): Json<Subscription>,
 ) -> Result<Response, ApiError> {
+    limiting::FILTERS.reject_misspelt(&warnings)?;
+    if subscription.is_real_time_by_default() {
+        limiting::SCHEDULE.reject_misspelt(&warnings)?;
+    }
+    if !subscription.is_paused() {
+        limiting::STATUS.reject_misspelt(&warnings)?;
+    }
     let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
     subscription.check(now)?;
     let (answer, channels) = (subscription.clone(), app.channels.clone());
-    let is_new = detached(async move {
-        let is_new = app
+    let (is_new, creator) = detached(async move {
+        let stored = app
             .store
             .write(move |tx| subscription.store(tx, &vault, &channels, &caller, now))
             .await?;
         app.look_for_subscribers().await;
-        Ok(is_new)
+        Ok(stored)
     })
     .await?;
+    answer.warn(creator, now, &warnings);
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     Ok((status, Json(answer)).into_response())
 }
@@ -49,7 +58,7 @@ pub(super) async fn subscriptions(
     State(app): State<Arc<App>>,
     caller: Caller,
     Path(subscriber): Path<String>,
-) -> Result<Json<Vec<Subscription>>, ApiError> {
+) -> Result<Json<Vec<ListedSubscription>>, ApiError> {
     let vault = Arc::clone(&app.vault);
     app.store
         .read(move |tx| Ok(reporting::of_subscriber(tx, &vault, &caller, &subscriber)?))
@@ -61,6 +70,7 @@ pub(super) async fn subscriptions(
 pub(super) async fn deliver(
     State(app): State<Arc<App>>,
     caller: Caller,
+    warnings: Warnings,
     Json(demand): Json<Demand>,
 ) -> Result<Response, ApiError> {
     app.need_room()?;
@@ -71,11 +81,11 @@ pub(super) async fn deliver(
         .read(move |tx| reporting::named(tx, &vault, &caller, &demand.subscription_id))
         .await?;
     let period = match &demand.report_period {
-        Some(period) => month_or_day(period)?,
+        Some(period) => subscription.named_period(period, now, &warnings)?,
         None => now - DAY_MS..now,
     };
     let kind = demand.report_type;
-    let report = subscription.report(&app.reports, kind, period).await?;
+    let report = subscription.report(&app.reports, kind, period, &warnings).await?;
     let (vault, key) = (Arc::clone(&app.vault), Uuid::now_v7().to_string());
     let answer = app.store
         .write(move |tx| {

@@ -15,14 +15,15 @@ use jobs::Clock;
 use requests::Refusal;
 use ring::digest;
 use serde::Deserialize;
-use service::http::{ApiError, Query, Socket, Upgrade, event_stream};
+use service::http::{ApiError, Query, Socket, Upgrade, Warnings, event_stream};
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
-use super::App;
+use super::{App, limiting};
 use crate::caller::Caller;
+use crate::patterns::{self, Events};
 use crate::reporting;
 use crate::stream::{EVERYTHING, NumberedEvent, Reader};
 
@@ -46,12 +47,41 @@ pub(super) struct Selection {
     after: Option<String>,
 }
 
+impl Selection {
+    fn kinds(&self) -> Vec<String> {
+        let kinds = self
+            .report_types
+            .as_deref()
+            .unwrap_or_default()
+            .split(',')
+            .map(str::trim);
+        kinds.filter(|kind| !kind.is_empty()).map(str::to_owned).collect()
+    }
+
+    fn check(&self, caller: &Caller, warnings: &Warnings) -> Result<(), ApiError> {
+        if self.report_types.is_none() {
+            limiting::REPORT_TYPES.reject_misspelt(warnings)?;
+        }
+        if self.subscription_id.is_none() {
+            limiting::SUBSCRIPTION_ID.reject_misspelt(warnings)?;
+        }
+        let kinds = self.kinds();
+        if self.report_types.is_some() && kinds.is_empty() {
+            warnings.add("report_types is empty, which means every type");
+        }
+        patterns::warn("report_types", &kinds, Events::Stream(caller.creator), warnings);
+        Ok(())
+    }
+}
+
 pub(super) async fn stream(
     State(app): State<Arc<App>>,
     caller: Caller,
     Query(selection): Query<Selection>,
+    warnings: Warnings,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
+    selection.check(&caller, &warnings)?;
     let upgrade = wanted_upgrade(&headers)?;
     let reader = enter(&app, &caller, selection, &headers).await?;
     let clock = app.clock.clone();
@@ -85,6 +115,7 @@ async fn enter(app: &App, caller: &Caller, selection: Selection, headers: &Heade
         })
     };
     let after = after.map(read).transpose()?;
+    let kinds = selection.kinds();
     let feed = match selection.subscription_id {
         None => EVERYTHING.to_owned(),
         Some(name) => {
@@ -94,17 +125,9 @@ async fn enter(app: &App, caller: &Caller, selection: Selection, headers: &Heade
                 .await?
         }
     };
-    let kinds = selection.report_types.unwrap_or_default();
-    let kinds = kinds.split(',').map(str::trim).filter(|kind| !kind.is_empty());
     let entered = app
         .streams
-        .enter(
-            caller,
-            &feed,
-            kinds.map(str::to_owned).collect(),
-            after,
-            app.clock.now(),
-        )
+        .enter(caller, &feed, kinds, after, app.clock.now())
         .await
         .map_err(|error| ApiError::from(Refusal::from(error)))?;
     if feed == EVERYTHING {

@@ -37,7 +37,8 @@ mod tests {
             title: "DroneDispatch distributor",
             version: env!("CARGO_PKG_VERSION"),
             summary: "Sends order events and other programs' results to those who subscribed.",
-            description: "Bodies are JSON. Unknown fields are ignored, and times are RFC 3339. \
+            description: "Bodies are JSON. Times are RFC 3339. Unknown fields are ignored and named in `warnings`; \
+                a misspelling that would widen a request's effect is rejected. \
                 What was answered with 202 is stored, and is tried until it arrives, expires, or has failed more than `max_retries` times. \
                 With an `Idempotency-Key` it may be sent again safely.",
             tags: &[

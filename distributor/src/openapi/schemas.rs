@@ -123,6 +123,11 @@ fn creator() -> Value {
         "description": "Customers see and receive only what is not the staff's. Staff may assign it; `unknown` changes nothing"})
 }
 
+fn stored_warnings() -> Value {
+    json!({"type": "array", "items": text(), "readOnly": true,
+        "description": "In a listing: what went wrong when it was evaluated, newest first"})
+}
+
 fn without_creator() -> Value {
     let rows = list_of(object(json!({"tenant": text(), "id": text(), "name": text()})));
     object(json!({"destinations": rows, "subscriptions": rows, "rules": rows}))
@@ -146,7 +151,7 @@ fn submission() -> Value {
         "priority": {"type": "string", "enum": ["low", "normal", "high", "critical"], "default": "normal"},
         "payload": {"description": "Any JSON"},
         "destinations": {"type": "array", "maxItems": DESTINATIONS_MAX, "items": destination,
-            "description": "Empty: all that want this `data_type`. Each name once"},
+            "description": "Missing or empty: all that want this `data_type`. Each name once"},
         "metadata": {"type": "object", "properties": {"data_subject": or_null(label(KEY_MAX))}, "description": "`data_subject`: the person whom the payload is about"},
         "options": {"type": "object", "properties": {
             "callback_url": or_null(url()),
@@ -387,6 +392,8 @@ fn subscription() -> Value {
         "report_types": {"type": "array", "minItems": 1, "items": {"enum": ReportType::ALL.map(ReportType::name)}},
         "delivery_preferences": preferences,
         "filters": filters(),
+        "warnings": stored_warnings(),
+        "warned_at": {"type": "string", "readOnly": true},
         "creator": creator(),
         "status": {"enum": ["active", "paused"], "default": "active"},
     }, "examples": [{
@@ -409,6 +416,8 @@ fn rule() -> Value {
         "priority": {"type": "integer", "minimum": i32::MIN, "maximum": i32::MAX, "default": 0, "description": "Rules with higher numbers run first"},
         "enabled": {"type": "boolean", "default": true},
         "conditions": filters(),
+        "warnings": stored_warnings(),
+        "warned_at": {"type": "string", "readOnly": true},
         "actions": {"type": "object", "properties": {
             "drop": {"type": "boolean", "default": false},
             "destinations": {"type": "array", "items": name()},
@@ -435,7 +444,7 @@ fn demand() -> Value {
     json!({"type": "object", "required": ["subscription_id", "report_type"], "properties": {
         "subscription_id": name(),
         "report_type": {"enum": ReportType::ALL.map(ReportType::name)},
-        "report_period": {"type": ["string", "null"], "description": "A month or a day; otherwise the last 24 hours", "examples": ["2026-12", "2026-12-01"]},
+        "report_period": {"type": ["string", "null"], "description": "A month or a day in the subscription's time zone; otherwise the last 24 hours", "examples": ["2026-12", "2026-12-01"]},
     }})
 }
 
@@ -448,12 +457,14 @@ fn details() -> Value {
 }
 
 fn error() -> Value {
-    object(json!({
+    let mut error = object(json!({
         "error": {"type": "string", "examples": ["VALIDATION_ERROR"]},
         "message": text(),
         "detail": {"type": "string", "description": "As `message`"},
         "details": {"type": "object", "properties": {"field": text(), "issue": text()}},
         "request_id": text_or_null(),
         "timestamp": text(),
-    }))
+    }));
+    error["properties"]["outcome"] = json!({"enum": ["unknown"], "description": "The request may have taken effect"});
+    error
 }

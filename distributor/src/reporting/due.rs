@@ -5,16 +5,20 @@
 
 use std::ops::Range;
 
+use jiff::tz::TimeZone;
 use jobs::queue::{self, NewJob, Outcome, SettleError, Settled, settle};
 use jobs::{DbError, Job, Priority, Transaction};
 use requests::Refusal;
 use requests::chain::Chain;
 use serde_json::Value;
+use service::http::Warnings;
 
-use super::report::{DAY_MS, ReportType, Source};
+use super::period::month_or_day;
+use super::report::{DAY_MS, ReportType, Reports, Source};
 use super::stored::StoredSubscription;
 use super::subscription::{Subscription, SubscriptionType};
 use super::{find, report};
+use crate::diagnostics::{Diagnostics, Subject};
 use crate::stored_chain;
 use crate::vault::Vault;
 
@@ -38,7 +42,7 @@ const RETRY_PAUSE_MS: i64 = 30_000;
 #[derive(Debug)]
 pub(crate) enum DueReports {
     /// The subscription, its reports and the end of their period. Empty reports are not sent.
-    Made(Box<StoredSubscription>, Vec<(ReportType, Value)>, i64),
+    Made(Box<StoredSubscription>, Reports, i64),
     /// The KV or the database does not answer.
     Waits,
 }
@@ -90,8 +94,32 @@ impl StoredSubscription {
         }
     }
 
+    /// The period of a report on demand: a month or a day in the subscription's time zone.
+    pub(crate) fn named_period(&self, text: &str, now: i64, warnings: &Warnings) -> Result<Range<i64>, Refusal> {
+        // Older subscriptions without a schedule may have any text as their zone.
+        let zone = self.subscription.zone().unwrap_or_else(|error| {
+            warnings.add(format!(
+                "report_period is read in UTC, because of the subscription's {error}"
+            ));
+            TimeZone::UTC
+        });
+        let period = month_or_day(text, &zone)?;
+        if period.start > now {
+            warnings.add(format!(
+                "report_period: {text:?} is in the future, so the report is empty"
+            ));
+        }
+        Ok(period)
+    }
+
     /// Generates one report on demand.
-    pub(crate) async fn report(&self, source: &Source, kind: ReportType, period: Range<i64>) -> Result<Value, Refusal> {
+    pub(crate) async fn report(
+        &self,
+        source: &Source,
+        kind: ReportType,
+        period: Range<i64>,
+        warnings: &Warnings,
+    ) -> Result<Value, Refusal> {
         if self.subscription.is_paused() {
             return Err(Refusal::Conflict("the subscription is paused".to_owned()));
         }
@@ -102,12 +130,22 @@ impl StoredSubscription {
             );
             return Err(Refusal::invalid("report_type", issue));
         }
-        let filter = self.subscription.filter()?;
+        let filter = self.subscription.filter();
         let reports = source
             .reports(&[kind], &self.owner, self.creator, &filter, period)
             .await;
         let reports = reports.map_err(|error| Refusal::Db(DbError::Unavailable(error.to_string())))?;
-        Ok(reports.into_iter().map(|(_, report)| report).next().unwrap_or_default())
+        reports
+            .diagnostics
+            .warnings()
+            .iter()
+            .for_each(|warning| warnings.add(warning));
+        Ok(reports
+            .contents
+            .into_iter()
+            .map(|(_, report)| report)
+            .next()
+            .unwrap_or_default())
     }
 
     /// Makes the reports that are due.
@@ -116,12 +154,9 @@ impl StoredSubscription {
         if self.subscription.kind() == SubscriptionType::Triggered && self.triggered_at <= self.told_until {
             // The pause is over, and nothing happened in it.
             let until = self.told_until;
-            return DueReports::Made(Box::new(self), Vec::new(), until);
+            return DueReports::Made(Box::new(self), Reports::default(), until);
         }
-        let filter = match self.subscription.filter() {
-            Ok(filter) => filter,
-            Err(error) => return self.waits(&error),
-        };
+        let filter = self.subscription.filter();
         let kinds = self.subscription.own_reports();
         match source
             .reports(&kinds, &self.owner, self.creator, &filter, period.clone())
@@ -174,7 +209,9 @@ pub(crate) fn record(
     let Some(stored) = find(tx, vault, &made.id)? else {
         return settle(tx, job, &Outcome::Done, now);
     };
+    reports.diagnostics.record(Subject::Subscription(&stored.id), tx, now)?;
     let worth_sending: Vec<_> = reports
+        .contents
         .iter()
         .filter(|(kind, content)| report::says_something(*kind, content))
         .collect();
@@ -188,5 +225,20 @@ pub(crate) fn record(
             .send(&key, (*kind, content), &made.chain, tx, vault, now)
             .map_err(DbError::from)?;
     }
+    Ok(settled)
+}
+
+/// Ends a job that the worker has given up, and tells the subscription's owner. It decrypts and evaluates nothing.
+pub(crate) fn abandon(tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+    let settled = settle(
+        tx,
+        job,
+        &Outcome::Dead {
+            error: reason.to_owned(),
+        },
+        now,
+    )?;
+    let warning = format!("no reports are made until the subscription is sent again: {reason}");
+    Diagnostics::of_final_failure(warning).record(Subject::Subscription(&job.body), tx, now)?;
     Ok(settled)
 }

@@ -9,8 +9,7 @@ use domain::keys::{DELIVERY_PREFIX, DRONE_PREFIX, REMOVED_DELIVERIES};
 use jobs::Database;
 use kv_api::RawValue;
 use kv_client::Kv;
-use requests::Refusal;
-use requests::checks::{date, show_time};
+use requests::checks::show_time;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use service::auth::{DEFAULT_TENANT, belongs_to};
@@ -20,6 +19,7 @@ use tokio::sync::Semaphore;
 use super::tally::Tally;
 use crate::audit;
 use crate::creator::Creator;
+use crate::diagnostics::Diagnostics;
 use crate::filter::Filter;
 use crate::orders::{LOOK_BACK_MS, key_of_time};
 
@@ -54,7 +54,6 @@ pub(crate) enum ReportType {
 }
 
 impl ReportType {
-    #[cfg(test)]
     pub(crate) const ALL: [Self; 6] = [
         Self::Performance,
         Self::Risk,
@@ -84,6 +83,14 @@ pub(super) fn says_something(kind: ReportType, report: &Value) -> bool {
         ReportType::Collected => report["count"] != 0,
         _ => true,
     }
+}
+
+/// The reports about one period.
+#[derive(Debug, Default)]
+pub(crate) struct Reports {
+    pub(super) contents: Vec<(ReportType, Value)>,
+    /// From evaluating the filter.
+    pub(super) diagnostics: Diagnostics,
 }
 
 /// Where reports get their figures.
@@ -120,7 +127,7 @@ impl Source {
         reader: Creator,
         filter: &Filter,
         period: Range<i64>,
-    ) -> anyhow::Result<Vec<(ReportType, Value)>> {
+    ) -> anyhow::Result<Reports> {
         let _place = self.readers.acquire().await?;
         let has = |wanted: &[ReportType]| kinds.iter().any(|kind| wanted.contains(kind));
         let mut tally = Tally::new(&self.objectives, filter, period.clone(), has(&[ReportType::Collected]));
@@ -170,9 +177,16 @@ impl Source {
                 ReportType::Generated => json!({}),
             };
             report["period"] = json!({ "from": show_time(period.start), "to": show_time(period.end) });
+            let warnings = tally.diagnostics().warnings();
+            if !warnings.is_empty() {
+                report["warnings"] = json!(warnings);
+            }
             reports.push((*kind, report));
         }
-        Ok(reports)
+        Ok(Reports {
+            contents: reports,
+            diagnostics: tally.diagnostics().clone(),
+        })
     }
 
     /// Counts a tenant's orders that were placed between two times.
@@ -214,47 +228,4 @@ fn by_status(drones: &[Drone]) -> Value {
         *counts.entry(drone.status.name()).or_default() += 1;
     }
     json!(counts)
-}
-
-/// Reads `2026-12` or `2026-12-01`: a month or a day in UTC, in Unix milliseconds.
-pub(crate) fn month_or_day(text: &str) -> Result<Range<i64>, Refusal> {
-    let begin = |text: &str| date("report_period", text);
-    let refuse = || {
-        Refusal::invalid(
-            "report_period",
-            format!("{text:?}; expected a month or a day, such as 2026-12 or 2026-12-01"),
-        )
-    };
-    let number = |from: usize, to: usize| text.get(from..to).and_then(|digits| digits.parse::<u32>().ok());
-    match (text.len(), number(0, 4), number(5, 7)) {
-        (7, Some(year), Some(month)) => {
-            let (next_year, next_month) = if month == 12 { (year + 1, 1) } else { (year, month + 1) };
-            let start = begin(&format!("{text}-01")).map_err(|_| refuse())?;
-            Ok(start..begin(&format!("{next_year:04}-{next_month:02}-01"))?)
-        }
-        (10, ..) => {
-            let start = begin(text).map_err(|_| refuse())?;
-            Ok(start..start + DAY_MS)
-        }
-        _ => Err(refuse()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn periods() {
-        let days = |text: &str| {
-            month_or_day(text)
-                .map(|period| (period.end - period.start) / 86_400_000)
-                .ok()
-        };
-        assert_eq!(
-            ["2026-12", "2026-02", "2026-12-31"].map(days),
-            [Some(31), Some(28), Some(1)]
-        );
-        assert_eq!(["2026-13", "2026", "2026-02-30", "December"].map(days), [None; 4]);
-    }
 }

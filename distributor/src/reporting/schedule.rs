@@ -4,34 +4,53 @@ use croner::Cron;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use requests::Refusal;
+use requests::checks::show_time;
+
+/// The fields of a pattern without seconds and years.
+const USUAL_FIELDS: usize = 5;
 
 /// A pattern such as `0 7 * * *`, and its time zone.
 #[derive(Debug, Clone)]
 pub(super) struct Schedule {
     cron: Cron,
     zone: TimeZone,
+    fields: usize,
+}
+
+/// Finds a time zone by its name in the IANA database, such as `Europe/Rome`.
+pub(super) fn time_zone(name: &str) -> Result<TimeZone, Refusal> {
+    TimeZone::get(name).map_err(|error| {
+        let issue = format!("{name:?}: {error}; expected a name such as Europe/Rome");
+        Refusal::invalid("delivery_preferences.timezone", issue)
+    })
 }
 
 impl Schedule {
-    /// Reads a pattern. The names of zones are those of the IANA database, such as `Europe/Rome`.
+    /// Reads a pattern and the name of its zone.
     pub(super) fn new(pattern: &str, zone: &str) -> Result<Self, Refusal> {
-        let refuse = |field: &str, given: &str, error: &dyn std::fmt::Display, expected: &str| {
-            Refusal::invalid(
-                format!("delivery_preferences.{field}"),
-                format!("{given:?}: {error}; expected {expected}"),
-            )
-        };
         let cron = pattern.parse().map_err(|error| {
-            refuse(
-                "schedule",
-                pattern,
-                &error,
-                "minute, hour, day, month and weekday, such as 0 7 * * *",
-            )
+            let issue =
+                format!("{pattern:?}: {error}; expected minute, hour, day, month and weekday, such as 0 7 * * *");
+            Refusal::invalid("delivery_preferences.schedule", issue)
         })?;
-        let zone =
-            TimeZone::get(zone).map_err(|error| refuse("timezone", zone, &error, "a name such as Europe/Rome"))?;
-        Ok(Self { cron, zone })
+        Ok(Self {
+            cron,
+            zone: time_zone(zone)?,
+            fields: pattern.split_whitespace().count(),
+        })
+    }
+
+    /// A warning if the pattern has more than five fields. Schedulers disagree on whether a sixth means seconds or years.
+    pub(super) fn warning(&self, now: i64) -> Option<String> {
+        (self.fields > USUAL_FIELDS).then(|| {
+            let times = std::iter::successors(self.next(now), |at| self.next(*at));
+            let times: Vec<String> = times.take(3).map(show_time).collect();
+            format!(
+                "delivery_preferences.schedule has {} fields, so the first means seconds, not minutes; the next reports are at {}",
+                self.fields,
+                times.join(", ")
+            )
+        })
     }
 
     /// The first time after this one, both in Unix milliseconds. None if there is none.

@@ -2,7 +2,6 @@
 
 use std::cell::LazyCell;
 
-use expr::Values;
 use jobs::db::Row;
 use jobs::queue;
 use jobs::{DbError, Transaction};
@@ -10,6 +9,7 @@ use requests::Refusal;
 use requests::chain::Chain;
 use requests::checks::{show_time, time};
 use requests::stored::{json, text};
+use serde::Serialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -21,8 +21,9 @@ use crate::audit;
 use crate::caller::Caller;
 use crate::channels::Channels;
 use crate::creator::Creator;
+use crate::diagnostics::{Diagnostics, StoredWarnings, Subject};
 use crate::distribution::{NewDistribution, Receiver, refresh};
-use crate::event::Event;
+use crate::event::{Event, Inputs};
 use crate::filter::Filter;
 use crate::stored_chain;
 use crate::stream;
@@ -46,12 +47,22 @@ pub(crate) struct StoredSubscription {
     pub(super) chain: Chain,
 }
 
+/// A subscription in `GET /reporting/subscriptions/{subscriber_id}`.
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedSubscription {
+    #[serde(flatten)]
+    subscription: Subscription,
+    creator: Creator,
+    #[serde(flatten)]
+    warnings: StoredWarnings,
+}
+
 const COLUMNS: &str = "id, owner, body, told_until, triggered_at, created_at, creator, chain";
 /// The type of the event that is published when a report has been delivered.
-const DISTRIBUTED: &str = "report_distributed";
+pub(crate) const DISTRIBUTED: &str = "report_distributed";
 
 impl Subscription {
-    /// Stores the subscription, replacing one with the same `subscription_id`. Returns true if it is new.
+    /// Stores the subscription, replacing one with the same `subscription_id`. Returns whether it is new, and its creator.
     pub(crate) fn store(
         &self,
         tx: &mut dyn Transaction,
@@ -59,7 +70,7 @@ impl Subscription {
         channels: &Channels,
         caller: &Caller,
         now: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<(bool, Creator), Refusal> {
         let owner = caller.tenant.as_str();
         let old = by_name(tx, vault, owner, &self.subscription_id)?;
         let is_redirected = old.as_ref().is_none_or(|old| !self.has_addresses_of(&old.subscription));
@@ -108,10 +119,14 @@ impl Subscription {
         match due::first(self, now)? {
             Some(at) => queue::enqueue_again(tx, &due::job(&id, at))?,
             // Keep the job, so that a triggered report is still sent. Resume it, so that an old schedule does not delay it.
-            None if self.follows_orders() => queue::resume(tx, &id, now)?,
+            None if self.follows_orders() => {
+                // A job that was given up would block all later ones.
+                queue::replay(tx, &id, now, i64::MAX)?;
+                queue::resume(tx, &id, now)?;
+            }
             None => drop(queue::delete(tx, &id)?),
         }
-        Ok(id == new_id)
+        Ok((id == new_id, creator))
     }
 }
 
@@ -149,6 +164,22 @@ impl StoredSubscription {
         }
         let routing = [(self.subscription.subscriber_id.as_str(), &*self.subscription.channels())];
         stream::add(tx, &self.owner, &self.id, event, &routing, now)
+    }
+
+    /// The receivers of its messages. A destination that is gone is skipped, with a stored warning.
+    fn receivers(
+        &self,
+        registered: &[Subscriber],
+        tx: &mut dyn Transaction,
+        vault: &Vault,
+        now: i64,
+    ) -> Result<Vec<Receiver>, Refusal> {
+        let mut diagnostics = Diagnostics::default();
+        let receivers = self
+            .subscription
+            .present_receivers(&mut diagnostics, self.creator, registered, vault)?;
+        diagnostics.record(Subject::Subscription(&self.id), tx, now)?;
+        Ok(receivers)
     }
 
     /// Stores a report with its deliveries, once for each `key`. Returns its id.
@@ -190,9 +221,8 @@ impl StoredSubscription {
             subscription_id: Some(&self.subscription.subscription_id),
             ..NewDistribution::new(&self.owner, event.kind, event.payload, now)
         };
-        let receivers = self
-            .subscription
-            .present_receivers(self.creator, &destinations(tx, &self.owner)?, vault)?;
+        let registered = destinations(tx, &self.owner)?;
+        let receivers = self.receivers(&registered, tx, vault, now)?;
         let id = distribution.store(tx, &receivers, now)?;
         if receivers.is_empty() {
             refresh(tx, vault, &id, now)?;
@@ -209,11 +239,26 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Whether it wants an event, given also as the values that its filter reads.
-    pub(crate) fn wants<F: FnOnce() -> Values>(&self, event: &Event<'_>, values: &LazyCell<Values, F>) -> bool {
-        if !self.stored.creator.sees(event.creator) {
-            return false;
+    /// Whether it wants an event, given also as the values that its filter reads. Stores the filter's warnings.
+    pub(crate) fn wants<F: FnOnce() -> Inputs>(
+        &self,
+        event: &Event<'_>,
+        inputs: &LazyCell<Inputs, F>,
+        tx: &mut dyn Transaction,
+        now: i64,
+    ) -> Result<bool, DbError> {
+        let is_covered = self.covers(event);
+        if !is_covered || !self.filter.has_condition() {
+            return Ok(is_covered);
         }
+        let mut diagnostics = Diagnostics::default();
+        let holds = self.filter.holds(inputs, &mut diagnostics);
+        diagnostics.record(Subject::Subscription(&self.stored.id), tx, now)?;
+        Ok(holds)
+    }
+
+    /// Whether the event's creator, type and time are those that it is for.
+    fn covers(&self, event: &Event<'_>) -> bool {
         let subscription = &self.stored.subscription;
         let is_named = match subscription.kind() {
             // Otherwise each delivered report would trigger the next one.
@@ -225,7 +270,7 @@ impl Listener {
             }
         };
         // Events from before the subscription are ignored.
-        is_named && self.stored.created_at <= event.at && (!self.filter.has_condition() || self.filter.holds(values))
+        is_named && self.stored.created_at <= event.at && self.stored.creator.sees(event.creator)
     }
 
     /// Handles an event: triggers a report, or returns the receivers of the event.
@@ -242,9 +287,7 @@ impl Listener {
             return Ok(Vec::new());
         }
         self.stored.add_to_stream(event, tx, now)?;
-        self.stored
-            .subscription
-            .present_receivers(self.stored.creator, registered, vault)
+        self.stored.receivers(registered, tx, vault, now)
     }
 }
 
@@ -256,7 +299,7 @@ pub(crate) fn listeners(tx: &mut dyn Transaction, vault: &Vault, owner: &str) ->
     )?;
     let listener = |row: &Row| {
         let stored = StoredSubscription::read(row, vault)?;
-        let filter = stored.subscription.filter().map_err(DbError::from)?;
+        let filter = stored.subscription.filter();
         Ok(Listener { stored, filter })
     };
     rows.iter().map(listener).collect()
@@ -305,18 +348,27 @@ pub(crate) fn of_subscriber(
     vault: &Vault,
     caller: &Caller,
     subscriber_id: &str,
-) -> Result<Vec<Subscription>, DbError> {
+) -> Result<Vec<ListedSubscription>, DbError> {
     let visible = caller.creator.visible("report_subscriptions");
     let rows = tx.query(
         &format!(
-            "SELECT {COLUMNS} FROM report_subscriptions WHERE owner = $1 AND subscriber_id = $2 AND {visible}
+            "SELECT {COLUMNS}, warnings, warned_at FROM report_subscriptions WHERE owner = $1 AND subscriber_id = $2 AND {visible}
              ORDER BY subscription_id LIMIT 1000"
         ),
         &[(&caller.tenant).into(), subscriber_id.into()],
     )?;
-    rows.iter()
-        .map(|row| Ok(StoredSubscription::read(row, vault)?.subscription.masked()))
-        .collect()
+    let listed = |row: &Row| {
+        let StoredSubscription {
+            subscription, creator, ..
+        } = StoredSubscription::read(row, vault)?;
+        let warnings = StoredWarnings::read(row, 8)?.shown(caller.creator, creator, subscription.filter().defect());
+        Ok(ListedSubscription {
+            subscription: subscription.masked(),
+            creator,
+            warnings,
+        })
+    };
+    rows.iter().map(listed).collect()
 }
 
 /// Publishes `report_distributed` for a delivered report. That message is not a report, so its own delivery publishes nothing.

@@ -1,7 +1,10 @@
 //! What a subscriber asks for: the body of `POST /reporting/subscribe`.
 
+mod warnings;
+
 use std::collections::BTreeMap;
 
+use jiff::tz::TimeZone;
 use requests::Refusal;
 use requests::checks::{check_name, is_short};
 use requests::object::object;
@@ -9,10 +12,11 @@ use requests::stored::text;
 use serde::{Deserialize, Serialize};
 
 use super::report::ReportType;
-use super::schedule::Schedule;
+use super::schedule::{Schedule, time_zone};
 use crate::channels::{Channels, Configuration, Format, Protocol};
 use crate::creator::Creator;
 use crate::destination::{TEXT_MAX, server_of};
+use crate::diagnostics::Diagnostics;
 use crate::distribution::{Receiver, unregistered};
 use crate::filter::{Filter, Filters};
 use crate::subscriber::Subscriber;
@@ -127,12 +131,21 @@ impl Subscription {
         preferences.schedule.as_ref().map(read).transpose()
     }
 
-    pub(super) fn is_paused(&self) -> bool {
+    pub(crate) fn is_paused(&self) -> bool {
         self.status == Status::Paused
     }
 
-    pub(super) fn filter(&self) -> Result<Filter, Refusal> {
-        self.filters.filter("filters")
+    pub(super) fn filter(&self) -> Filter {
+        self.filters.filter()
+    }
+
+    pub(super) fn zone(&self) -> Result<TimeZone, Refusal> {
+        time_zone(&self.delivery_preferences.timezone)
+    }
+
+    /// Whether it sends in real time only because it names neither a type nor a schedule.
+    pub(crate) fn is_real_time_by_default(&self) -> bool {
+        self.subscription_type.is_none() && self.delivery_preferences.schedule.is_none()
     }
 
     /// Whether it reacts to events as they happen.
@@ -177,7 +190,8 @@ impl Subscription {
     pub(crate) fn check(&self, now: i64) -> Result<(), Refusal> {
         check_name("subscription_id", &self.subscription_id)?;
         check_name("subscriber_id", &self.subscriber_id)?;
-        self.filter()?;
+        self.filters.check("filters")?;
+        self.zone()?;
         for (field, is_repeated) in [
             ("report_types", has_repeated(&self.report_types)),
             (
@@ -289,6 +303,7 @@ impl Subscription {
     /// Like [`Self::receivers`], but skips unknown and deprecated destinations.
     pub(super) fn present_receivers(
         &self,
+        diagnostics: &mut Diagnostics,
         creator: Creator,
         registered: &[Subscriber],
         vault: &Vault,
@@ -297,7 +312,8 @@ impl Subscription {
         for channel in &self.delivery_preferences.channels {
             match self.receiver(*channel, creator, registered, vault) {
                 Ok(receiver) => receivers.extend(receiver),
-                Err(Refusal::Invalid { issue, .. }) => {
+                Err(Refusal::Invalid { field, issue }) => {
+                    diagnostics.add(format!("{field} got nothing: {issue}"));
                     tracing::warn!(subscription = self.subscription_id, issue, "a channel gets nothing");
                 }
                 Err(error) => return Err(error),

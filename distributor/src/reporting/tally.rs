@@ -14,7 +14,8 @@ use slo::report::Line;
 use slo::spec::Of;
 use slo::{Report, Spec, Tracker, Verdict};
 
-use crate::event::values;
+use crate::diagnostics::Diagnostics;
+use crate::event::Inputs;
 use crate::filter::Filter;
 use crate::orders::{event_of, millis};
 
@@ -65,6 +66,7 @@ pub(super) struct Tally<'a> {
     event_count: usize,
     /// Whether orders that may belong to the period were removed from the KV.
     lacks_removed: bool,
+    diagnostics: Diagnostics,
 }
 
 impl<'a> Tally<'a> {
@@ -91,6 +93,7 @@ impl<'a> Tally<'a> {
             events: collects_events.then(Vec::new),
             event_count: 0,
             lacks_removed: false,
+            diagnostics: Diagnostics::default(),
         }
     }
 
@@ -102,19 +105,23 @@ impl<'a> Tally<'a> {
         self.seen < ORDERS_MAX
     }
 
+    fn is_complete(&self) -> bool {
+        self.has_room() && !self.lacks_removed && !self.diagnostics.has_failure()
+    }
+
+    /// What went wrong when the filter was evaluated.
+    pub(super) fn diagnostics(&self) -> &Diagnostics {
+        &self.diagnostics
+    }
+
     /// Counts an order from its JSON record. A record that cannot be parsed is skipped.
     pub(super) fn add(&mut self, record: &str) {
         self.seen += 1;
         let Ok(order) = serde_json::from_str::<Order>(record) else {
             return;
         };
-        let data = if self.filter.has_condition() {
-            serde_json::from_str(record).unwrap_or_default()
-        } else {
-            Value::Null
-        };
-        self.collect(&order, &data);
-        if !meets(self.filter, order.history.last(), &data) {
+        self.collect(&order, record);
+        if !meets(self.filter, order.history.last(), record, &mut self.diagnostics) {
             return;
         }
         self.judge(&order);
@@ -157,12 +164,15 @@ impl<'a> Tally<'a> {
     }
 
     /// Notes the steps of the period.
-    fn collect(&mut self, order: &Order, data: &Value) {
+    fn collect(&mut self, order: &Order, record: &str) {
         let Some(events) = &mut self.events else { return };
         for entry in &order.history {
             let (kind, at) = (event_of(entry), millis(entry.at));
             let is_named = self.filter.is_open() || self.filter.names(kind);
-            if !self.period.contains(&at) || !is_named || !meets(self.filter, Some(entry), data) {
+            if !self.period.contains(&at)
+                || !is_named
+                || !meets(self.filter, Some(entry), record, &mut self.diagnostics)
+            {
                 continue;
             }
             self.event_count += 1;
@@ -208,12 +218,12 @@ impl<'a> Tally<'a> {
             "minutes_to_a_drone": shares(&self.minutes_to_a_drone),
             "minutes_to_the_customer": shares(&self.minutes_to_the_customer),
             "objectives": self.verdicts().iter().map(objective).collect::<Vec<_>>(),
-            "complete": self.has_room() && !self.lacks_removed,
+            "complete": self.is_complete(),
         })
     }
 
     pub(super) fn risks(&self) -> Value {
-        json!({ "at_risk": self.at_risk, "orders": self.named, "complete": self.has_room() && !self.lacks_removed })
+        json!({ "at_risk": self.at_risk, "orders": self.named, "complete": self.is_complete() })
     }
 
     /// The objectives that are missed.
@@ -233,9 +243,9 @@ impl<'a> Tally<'a> {
 }
 
 /// Whether the filter's condition holds for the webhook body of an order's step.
-fn meets(filter: &Filter, step: Option<&HistoryEntry>, order: &Value) -> bool {
-    let values = || values(step.map(event_of), step.map(|step| millis(step.at)), order);
-    !filter.has_condition() || filter.holds(&values())
+fn meets(filter: &Filter, step: Option<&HistoryEntry>, record: &str, diagnostics: &mut Diagnostics) -> bool {
+    let inputs = || Inputs::new(step.map(event_of), step.map(|step| millis(step.at)), record);
+    !filter.has_condition() || filter.holds(&inputs(), diagnostics)
 }
 
 fn objective(line: &Line) -> Value {
@@ -336,7 +346,7 @@ mod tests {
 
     #[test]
     fn steps_are_collected_and_filters_choose() {
-        let filter = |filters: Value| serde_json::from_value::<Filters>(filters).unwrap().filter("").unwrap();
+        let filter = |filters: Value| serde_json::from_value::<Filters>(filters).unwrap().filter();
         let count = |filters: Value| tally(&filter(filters), 900_000..2_000_000).collected()["count"].clone();
         assert_eq!(count(json!({})), 7);
         assert_eq!(count(json!({ "events": ["delivery_completed"] })), 2);

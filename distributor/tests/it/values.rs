@@ -40,3 +40,69 @@ async fn a_period_includes_its_last_day() {
         .await;
     assert_eq!(replayed, (200, json!({ "replayed": 1 })));
 }
+
+/// Numbers that a float would change.
+const EXACT: [&str; 2] = ["12345678901234567890123", "1.10"];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn numbers_keep_their_digits_in_templates_streams_and_exports() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    distributor.register("shop", &receiver.url(), &["invoice"]).await;
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
+    let call = async |method: Method, path: &str, body: &'static str| {
+        let request = client.request(method, format!("http://{}/api/v1{path}", distributor.address()));
+        let response = request
+            .header("content-type", "application/json")
+            .body(body)
+            .send()
+            .await;
+        response.unwrap().error_for_status().unwrap().text().await.unwrap()
+    };
+    // The unknown field makes the response carry a warning too.
+    let rule = r#"{"name":"short","note":1,"actions":{"template":{"n":"${data.id}","fee":1.10}}}"#;
+    assert!(call(Method::POST, "/distribution/rules", rule).await.contains("1.10"));
+    assert!(call(Method::GET, "/distribution/rules", "").await.contains("1.10"));
+    let mut stream = distributor.stream("/reporting/stream", None).await;
+    let invoice =
+        r#"{"data_type":"invoice","payload":{"id":12345678901234567890123},"metadata":{"data_subject":"anna"}}"#;
+    call(Method::POST, "/distribution/submit", invoice).await;
+
+    let mut streamed = String::new();
+    while !streamed.contains("source_service") {
+        streamed.push_str(std::str::from_utf8(&stream.chunk().await.unwrap().unwrap()).unwrap());
+    }
+    let sent = receiver.wait_for(1).await.remove(0).text;
+    let exported = call(Method::POST, "/distribution/export", r#"{"data_subject":"anna"}"#).await;
+    for text in [sent, streamed, exported] {
+        assert!(EXACT.iter().all(|number| text.contains(number)), "{text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reports_day_is_that_of_its_subscription() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    let subscription = json!({
+        "subscription_id": "s", "subscriber_id": "ops", "subscription_type": "ON_DEMAND", "report_types": ["RISK_REPORT"],
+        "delivery_preferences": {
+            "channels": ["API_WEBHOOK"], "notification_settings": { "API_WEBHOOK": receiver.url() }, "timezone": "Europe/Rome",
+        },
+    });
+    assert_eq!(
+        distributor
+            .call(Method::POST, "/reporting/subscribe", subscription)
+            .await
+            .0,
+        201
+    );
+    let demand = json!({ "subscription_id": "s", "report_type": "RISK_REPORT", "report_period": "2025-12-01" });
+    assert_eq!(
+        distributor.call(Method::POST, "/reporting/deliver", demand).await.0,
+        202
+    );
+    assert_eq!(
+        receiver.wait_for(1).await[0].body["data"]["period"],
+        json!({ "from": "2025-11-30T23:00:00Z", "to": "2025-12-01T23:00:00Z" })
+    );
+}
