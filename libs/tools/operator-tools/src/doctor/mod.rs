@@ -1,5 +1,6 @@
 //! `dronedispatch doctor`: finds problems and says what to do about them.
 
+mod creators;
 mod etcd;
 mod finding;
 mod machine;
@@ -79,6 +80,7 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     findings.extend(probes.findings());
     findings.extend(probes.unchecked_nodes());
     findings.extend(security::open_ports(&args.host, &probes.running()).await);
+    findings.extend(creators::examine(&args.host, &probes.running(), &credentials).await);
     let state = findings.iter().map(|finding| finding.state).max().unwrap_or(State::Ok);
     let diagnosis = Diagnosis { state, findings };
     let text = if args.json {
