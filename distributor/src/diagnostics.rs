@@ -34,13 +34,11 @@ pub(crate) struct Diagnostics {
 }
 
 impl Diagnostics {
-    /// The reason why a row is no longer evaluated.
-    pub(crate) fn of_final_failure(reason: String) -> Self {
-        Self {
-            warnings: vec![reason],
-            has_failure: true,
-            is_final: true,
-        }
+    /// Adds the reason why evaluation has stopped. It displaces other warnings.
+    pub(crate) fn add_final(&mut self, reason: String) {
+        self.warnings.insert(0, reason);
+        self.warnings.truncate(WARNINGS_MAX);
+        self.is_final = true;
     }
 
     pub(crate) fn add(&mut self, warning: String) {

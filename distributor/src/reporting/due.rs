@@ -238,7 +238,10 @@ pub(crate) fn abandon(tx: &mut dyn Transaction, job: &Job, reason: &str, now: i6
         },
         now,
     )?;
-    let warning = format!("no reports are made until the subscription is sent again: {reason}");
-    Diagnostics::of_final_failure(warning).record(Subject::Subscription(&job.body), tx, now)?;
+    let mut diagnostics = Diagnostics::default();
+    diagnostics.add_final(format!(
+        "no reports are made until the subscription is sent again: {reason}"
+    ));
+    diagnostics.record(Subject::Subscription(&job.body), tx, now)?;
     Ok(settled)
 }

@@ -207,6 +207,10 @@ impl Source {
                 .filter(|item| item.key < end && belongs_to(item.value.get(), owner))
             {
                 tally.add(order.value.get());
+                // A condition may take milliseconds for each order, and requests share this thread.
+                if tally.has_condition() {
+                    tokio::task::yield_now().await;
+                }
             }
             after = after.filter(|next| *next < end && tally.has_room());
         }

@@ -4,6 +4,7 @@
 //! the end of one report is delivered, or has failed, in a later one.
 
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use domain::delivery::{DeliveryStatus, HistoryEntry};
 use domain::removed::Removed;
@@ -21,6 +22,8 @@ use crate::orders::{event_of, millis};
 
 /// Most orders that are counted.
 const ORDERS_MAX: usize = 2_000_000;
+/// Most time for one report's evaluations of its condition. Other reports wait meanwhile.
+const CONDITION_TIME_MAX: Duration = Duration::from_mins(2);
 /// Most orders that a report names.
 const NAMED_MAX: usize = 100;
 /// Most events that a report lists.
@@ -67,6 +70,8 @@ pub(super) struct Tally<'a> {
     /// Whether orders that may belong to the period were removed from the KV.
     lacks_removed: bool,
     diagnostics: Diagnostics,
+    /// What is left of [`CONDITION_TIME_MAX`].
+    time_left: Duration,
 }
 
 impl<'a> Tally<'a> {
@@ -94,6 +99,7 @@ impl<'a> Tally<'a> {
             event_count: 0,
             lacks_removed: false,
             diagnostics: Diagnostics::default(),
+            time_left: CONDITION_TIME_MAX,
         }
     }
 
@@ -102,7 +108,11 @@ impl<'a> Tally<'a> {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.seen < ORDERS_MAX
+        self.seen < ORDERS_MAX && !self.time_left.is_zero()
+    }
+
+    pub(super) fn has_condition(&self) -> bool {
+        self.filter.has_condition()
     }
 
     fn is_complete(&self) -> bool {
@@ -121,7 +131,7 @@ impl<'a> Tally<'a> {
             return;
         };
         self.collect(&order, record);
-        if !meets(self.filter, order.history.last(), record, &mut self.diagnostics) {
+        if !self.meets(order.history.last(), record) {
             return;
         }
         self.judge(&order);
@@ -165,23 +175,42 @@ impl<'a> Tally<'a> {
 
     /// Notes the steps of the period.
     fn collect(&mut self, order: &Order, record: &str) {
-        let Some(events) = &mut self.events else { return };
+        if self.events.is_none() {
+            return;
+        }
         for entry in &order.history {
             let (kind, at) = (event_of(entry), millis(entry.at));
             let is_named = self.filter.is_open() || self.filter.names(kind);
-            if !self.period.contains(&at)
-                || !is_named
-                || !meets(self.filter, Some(entry), record, &mut self.diagnostics)
-            {
+            if !self.period.contains(&at) || !is_named || !self.meets(Some(entry), record) {
                 continue;
             }
             self.event_count += 1;
-            if events.len() < EVENTS_MAX {
+            if let Some(events) = self.events.as_mut().filter(|events| events.len() < EVENTS_MAX) {
                 let event =
                     json!({ "type": kind, "timestamp": show_time(at), "id": order.id, "reference": order.reference });
                 events.push((at, event));
             }
         }
+    }
+
+    /// Whether the filter's condition holds for the webhook body of an order's step. Once the time is used up, it does not.
+    fn meets(&mut self, step: Option<&HistoryEntry>, record: &str) -> bool {
+        if !self.has_condition() {
+            return true;
+        }
+        if self.time_left.is_zero() {
+            return false;
+        }
+        let started = Instant::now();
+        let inputs = Inputs::new(step.map(event_of), step.map(|step| millis(step.at)), record);
+        let holds = self.filter.holds(&inputs, &mut self.diagnostics);
+        self.time_left = self.time_left.saturating_sub(started.elapsed());
+        if self.time_left.is_zero() {
+            let limit_sec = CONDITION_TIME_MAX.as_secs();
+            let reason = format!("when took more than {limit_sec} s for one report, so later orders were not counted");
+            self.diagnostics.add_final(reason);
+        }
+        holds
     }
 
     /// Compares the order with the objectives, as it was at the end of the period.
@@ -240,12 +269,6 @@ impl<'a> Tally<'a> {
         let events: Vec<Value> = events.into_iter().map(|(_, event)| event).collect();
         json!({ "count": self.event_count, "events": events })
     }
-}
-
-/// Whether the filter's condition holds for the webhook body of an order's step.
-fn meets(filter: &Filter, step: Option<&HistoryEntry>, record: &str, diagnostics: &mut Diagnostics) -> bool {
-    let inputs = || Inputs::new(step.map(event_of), step.map(|step| millis(step.at)), record);
-    !filter.has_condition() || filter.holds(&inputs(), diagnostics)
 }
 
 fn objective(line: &Line) -> Value {
@@ -342,6 +365,26 @@ mod tests {
             (&missed[1]["orders"], &missed[1]["good_percent"]),
             (&json!(4), &json!(0.0))
         );
+    }
+
+    #[test]
+    fn a_condition_that_fails_or_takes_too_long_makes_the_report_incomplete() {
+        let filter = |when: &str| {
+            serde_json::from_value::<Filters>(json!({ "when": when }))
+                .unwrap()
+                .filter()
+        };
+        let failing = filter("data.reference - 1 > 0");
+        let failed = tally(&failing, 0..9_000_000);
+        assert_eq!(failed.performance()["complete"], false);
+        assert!(failed.diagnostics().warnings()[0].contains("cannot be evaluated"));
+
+        let light = filter("data.weight < 5");
+        let mut slow = Tally::new(&Spec::default(), &light, 0..9_000_000, false);
+        slow.time_left = Duration::from_nanos(1);
+        orders().iter().for_each(|order| slow.add(order));
+        assert_eq!((slow.placed, slow.is_complete()), (1, false));
+        assert!(slow.diagnostics().warnings()[0].contains("not counted"));
     }
 
     #[test]
