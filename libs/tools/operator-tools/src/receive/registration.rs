@@ -5,6 +5,7 @@ use http_client::Method;
 use serde_json::{Value, json};
 
 use crate::gateway::Gateway;
+use crate::screen;
 
 /// The name under which it registers for webhooks.
 const NAME: &str = "receive";
@@ -40,14 +41,14 @@ pub(super) async fn of_webhooks(
     let known = lb.call(Method::GET, &format!("{api}/list"), &Value::Null).await?;
     let mut known = known["destinations"].as_array().into_iter().flatten();
     let registered = match known.find(|destination| destination["name"] == NAME) {
-        None => lb.call(Method::POST, &format!("{api}/register"), &body).await?,
+        None => show_warnings(lb.call(Method::POST, &format!("{api}/register"), &body).await?),
         Some(old) => {
             let old = format!("{api}/{}", old["destination_id"].as_str().unwrap_or_default());
             // The secret of the earlier run was not kept, so get a new one.
             let rotated = lb
                 .call(Method::POST, &format!("{old}/rotate-secret"), &Value::Null)
                 .await?;
-            lb.call(Method::PUT, &old, &body).await?;
+            show_warnings(lb.call(Method::PUT, &old, &body).await?);
             rotated
         }
     };
@@ -59,6 +60,19 @@ pub(super) async fn of_webhooks(
         body: json!({ "status": "deprecated" }),
     };
     Ok((text("secret"), registration))
+}
+
+/// Prints the warnings of a response, such as that of an event name which matches nothing. Returns the response.
+fn show_warnings(response: Value) -> Value {
+    for warning in response["warnings"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+    {
+        screen::complain(&format!("warning: {warning}"));
+    }
+    response
 }
 
 /// Registers as a service that workflows call.
