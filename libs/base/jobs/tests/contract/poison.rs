@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use jobs::queue::{SettleError, Settled, settle};
 use jobs::{Database, DbError, Handler, Job, Outcome, Transaction};
@@ -31,10 +32,9 @@ fn crash_if(is_due: bool) {
 
 /// Crashes while the job seems to wait. After twenty interruptions its mark stays set.
 async fn crash_outside_steps(db: Database, run: i64) {
-    eventually("the step ends", async || {
-        run > 20 || value::<i64>(&db, MARKED).await == 0
-    })
-    .await;
+    while run <= 20 && value::<i64>(&db, MARKED).await > 0 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
     crash_if(true);
 }
 
