@@ -34,8 +34,8 @@ impl From<&Command> for OpKind {
         match command {
             Command::Get => Self::Get,
             Command::Put { .. } => Self::Put,
-            Command::Delete { .. } => Self::Delete,
-            Command::Cas { .. } => Self::Cas,
+            Command::Delete { .. } | Command::WriteIf { new: None, .. } => Self::Delete,
+            Command::Cas { .. } | Command::WriteIf { .. } => Self::Cas,
             Command::Acquire { .. } => Self::Lock,
             Command::Release { .. } => Self::Unlock,
             Command::Renew { .. } => Self::Renew,

@@ -4,6 +4,8 @@
 //! Time is the ballot's: an expiry becomes visible only by committing a tombstone whose ballot is at or after it, so two coordinators
 //! never disagree about it.
 
+mod exact;
+mod precondition;
 #[cfg(test)]
 mod tests;
 
@@ -11,6 +13,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::exact::ExactJson;
+pub use self::precondition::{Precondition, VersionSet};
 use crate::ballot::Ballot;
 use crate::state::{Lineage, RequestId, State};
 use crate::teeth::{Tooth, bites};
@@ -42,6 +46,17 @@ pub enum Command {
         expect: Expect,
         /// JSON text.
         new: Arc<str>,
+        /// Refused when lower than the fence the key has seen.
+        fence: Option<u64>,
+    },
+    /// The general form of [`Self::Cas`]: it may also set an expiry, or remove the value.
+    WriteIf {
+        /// What is expected.
+        expect: Expect,
+        /// JSON text; `None` removes the value.
+        new: Option<Arc<str>>,
+        /// Time to live of `new` from the ballot on, milliseconds.
+        ttl_ms: Option<u64>,
         /// Refused when lower than the fence the key has seen.
         fence: Option<u64>,
     },
@@ -87,7 +102,10 @@ impl Command {
     pub fn is_timeless_change(&self) -> bool {
         matches!(
             self,
-            Self::Put { ttl_ms: None, .. } | Self::Delete { .. } | Self::Cas { .. }
+            Self::Put { ttl_ms: None, .. }
+                | Self::Delete { .. }
+                | Self::Cas { .. }
+                | Self::WriteIf { ttl_ms: None, .. }
         )
     }
 }
@@ -99,6 +117,10 @@ pub enum Expect {
     Value(serde_json::Value),
     /// This version; `None` means absent.
     Version(Option<Ballot>),
+    /// Like [`Self::Value`], without rounding any number.
+    Exact(ExactJson),
+    /// A version for which this holds.
+    Versions(Precondition),
 }
 
 /// What came of a command.
@@ -262,7 +284,7 @@ pub fn repeated(command: &Command, current: &State, made: Ballot, ballot: Ballot
         // A read changes nothing, and is in no lineage.
         Command::Get => context.apply(command).answer,
         Command::Put { .. } | Command::Delete { .. } => Answer::Written { version: made },
-        Command::Cas { .. } => Answer::Swapped { version: made },
+        Command::Cas { .. } | Command::WriteIf { .. } => Answer::Swapped { version: made },
         Command::Acquire { token, .. } if context.is_held_by(token) => Answer::Locked {
             token: Arc::clone(token),
             fence: current.fence,
@@ -334,20 +356,28 @@ impl Context<'_> {
                     answer: Answer::Written { version: self.ballot },
                 },
             }),
-            Command::Cas { expect, new, fence } => self.fenced(*fence, || {
-                let found = self.value();
-                if !meets(expect, found.as_ref()) {
-                    return self.unchanged(not_swapped(found));
-                }
-                let next = self.next(Some(Arc::clone(new)), None);
-                Applied {
-                    next: Some(next),
-                    answer: Answer::Swapped { version: self.ballot },
-                }
-            }),
+            Command::Cas { expect, new, fence } => self.fenced(*fence, || self.write_if(expect, Some(new), None)),
+            Command::WriteIf {
+                expect,
+                new,
+                ttl_ms,
+                fence,
+            } => self.fenced(*fence, || self.write_if(expect, new.as_ref(), *ttl_ms)),
             Command::Acquire { token, owner, ttl_ms } => self.acquire(token, owner.as_ref(), *ttl_ms),
             Command::Release { token } => self.release(token.as_deref()),
             Command::Renew { token, ttl_ms } => self.renew(token, *ttl_ms),
+        }
+    }
+
+    fn write_if(&self, expect: &Expect, new: Option<&Arc<str>>, ttl_ms: Option<u64>) -> Applied {
+        let found = self.value();
+        if !meets(expect, found.as_ref()) {
+            return self.unchanged(not_swapped(found));
+        }
+        let expires_at_ms = new.and(ttl_ms).map(|ttl| self.now_ms.saturating_add(ttl));
+        Applied {
+            next: Some(self.next(new.cloned(), expires_at_ms)),
+            answer: Answer::Swapped { version: self.ballot },
         }
     }
 
@@ -475,6 +505,8 @@ fn not_swapped(found: Option<(Arc<str>, Ballot)>) -> Answer {
 fn meets(expect: &Expect, found: Option<&(Arc<str>, Ballot)>) -> bool {
     match (expect, found) {
         (Expect::Version(expected), found) => *expected == found.map(|(_, version)| *version),
+        (Expect::Versions(expected), found) => expected.holds(found.map(|(_, version)| *version)),
+        (Expect::Exact(expected), found) => expected.equals(found.map_or("null", |(text, _)| text)),
         (Expect::Value(expected), None) => expected.is_null(),
         (Expect::Value(expected), Some((text, _))) => {
             serde_json::from_str::<serde_json::Value>(text).is_ok_and(|found| json_equal(expected, &found))

@@ -79,6 +79,48 @@ fn null_means_absent_or_null_by_value_only() {
     assert!(run(&cas(Expect::Version(None)), Some(&null), 20).next.is_none());
 }
 
+fn write_if(one_of: Option<&VersionSet>, none_of: Option<&VersionSet>, ttl_ms: Option<u64>) -> Command {
+    Command::WriteIf {
+        expect: Expect::Versions(Precondition {
+            one_of: one_of.cloned(),
+            none_of: none_of.cloned(),
+        }),
+        new: Some(Arc::from("2")),
+        ttl_ms,
+        fence: None,
+    }
+}
+
+#[test]
+fn a_precondition_needs_both_of_its_parts() {
+    let state = run(&put("1", Some(100), None), None, 10).next.unwrap();
+    let listed = |versions: &[u64]| VersionSet::Listed(versions.iter().copied().map(at).collect());
+    let (any, this, other) = (VersionSet::Any, listed(&[5, 10]), listed(&[5]));
+    for (one_of, none_of, if_present, if_absent) in [
+        (Some(&any), None, true, false),
+        (Some(&this), None, true, false),
+        (Some(&other), None, false, false),
+        (None, Some(&any), false, true),
+        (None, Some(&this), false, true),
+        (None, Some(&other), true, true),
+        (Some(&any), Some(&other), true, false),
+        (Some(&this), Some(&this), false, false),
+    ] {
+        let command = write_if(one_of, none_of, None);
+        let writes = |state, ms| run(&command, state, ms).answer.tells_of_a_change();
+        assert_eq!(writes(Some(&state), 20), if_present, "{command:?}");
+        assert_eq!(writes(None, 20), if_absent, "{command:?}");
+        assert_eq!(writes(Some(&state), 110), if_absent, "expired: {command:?}");
+    }
+}
+
+#[test]
+fn a_conditional_write_with_an_expiry_depends_on_time() {
+    let command = write_if(None, Some(&VersionSet::Any), Some(100));
+    assert_eq!(run(&command, None, 20).next.unwrap().expires_at_ms, Some(120));
+    assert!(!command.is_timeless_change() && !command.is_blind());
+}
+
 #[test]
 fn an_expiry_shows_only_with_a_tombstone() {
     let state = run(&put("1", Some(100), None), None, 1_000).next.unwrap();
