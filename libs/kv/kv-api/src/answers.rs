@@ -44,7 +44,7 @@ impl PutAnswer {
     /// See [`AnswerError`].
     pub fn of_put(answer: Answer, copies: usize, rf: usize) -> Result<Self, AnswerError> {
         let (written, version, fence_seen) = match answer {
-            Answer::Written { version } => (copies, Some(version.into()), None),
+            Answer::Written { version } | Answer::Swapped { version } => (copies, Some(version.into()), None),
             Answer::FenceTooLow { seen } => (0, None, Some(seen)),
             other => return Err(AnswerError::unexpected(&other)),
         };

@@ -1,9 +1,9 @@
-//! One operation of a batch: a tagged enum that keeps raw JSON text, which a derived reader of tagged enums cannot.
+//! One operation of a batch, as clients build it. Servers read [`ReceivedOp`].
 
 #[cfg(doc)]
 use crate::{AcquireQuery, CasBody, MAX_BATCH_OPS, PutBody, REQUEST_ID_HEADER, ReleaseQuery, RequestName};
-use crate::{RawValue, Token, Version, given, given_raw};
-use serde::de::{DeserializeOwned, Error};
+use crate::{Operation, RawValue, ReceivedOp, Token, Version};
+use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// One operation of a batch, and the name of the change it makes.
@@ -97,94 +97,42 @@ impl BatchOp {
     }
 }
 
-/// The fields of all operations. Most stay raw JSON until `op` shows whether they are needed.
-#[derive(Deserialize)]
-struct Fields {
-    op: Kind,
-    key: String,
-    #[serde(default, deserialize_with = "given_raw")]
-    value: Option<Box<RawValue>>,
-    #[serde(default, deserialize_with = "given_raw")]
-    new: Option<Box<RawValue>>,
-    #[serde(default)]
-    ttl_sec: Option<Box<RawValue>>,
-    #[serde(default)]
-    fence: Option<Box<RawValue>>,
-    #[serde(default)]
-    old: Option<Box<RawValue>>,
-    #[serde(default, deserialize_with = "given")]
-    version: Option<Option<Box<RawValue>>>,
-    #[serde(default)]
-    owner: Option<Box<RawValue>>,
-    #[serde(default)]
-    token: Option<Box<RawValue>>,
-    #[serde(default)]
-    request_id: Option<String>,
-}
-
-/// The tags of [`BatchOp`].
-#[derive(Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Kind {
-    Get,
-    Put,
-    Cas,
-    Delete,
-    Lock,
-    Unlock,
-}
-
-/// Parses a field. An error includes the field's name.
-fn field<T: DeserializeOwned, E: Error>(name: &'static str, raw: Option<Box<RawValue>>) -> Result<Option<T>, E> {
-    let read = |raw: Box<RawValue>| serde_json::from_str(raw.get());
-    raw.map(read)
-        .transpose()
-        .map_err(|error| E::custom(format_args!("{name}: {error}")))
-}
-
-impl Fields {
-    fn into_named<E: Error>(self) -> Result<NamedOp, E> {
-        let key = self.key;
-        let op = match self.op {
-            Kind::Get => BatchOp::Get { key },
-            Kind::Put => BatchOp::Put {
-                key,
-                value: self.value.ok_or_else(|| E::missing_field("value"))?,
-                ttl_sec: field("ttl_sec", self.ttl_sec)?,
-                fence: field("fence", self.fence)?,
-            },
-            Kind::Cas => BatchOp::Cas {
-                key,
-                old: field("old", self.old)?,
-                version: match self.version {
-                    Some(version) => Some(field("version", version)?),
-                    None => None,
-                },
-                new: self.new.ok_or_else(|| E::missing_field("new"))?,
-                fence: field("fence", self.fence)?,
-            },
-            Kind::Delete => BatchOp::Delete {
-                key,
-                version: field("version", self.version.flatten())?,
-            },
-            Kind::Lock => BatchOp::Lock {
-                key,
-                ttl_sec: field("ttl_sec", self.ttl_sec)?,
-                owner: field("owner", self.owner)?,
-            },
-            Kind::Unlock => BatchOp::Unlock {
-                key,
-                token: field("token", self.token)?,
-            },
-        };
-        let request_id = self.request_id;
-        Ok(NamedOp { op, request_id })
-    }
-}
-
 impl<'de> Deserialize<'de> for NamedOp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Fields::deserialize(deserializer)?.into_named()
+        let ReceivedOp { op, request_id, .. } = ReceivedOp::deserialize(deserializer)?;
+        let op = match op {
+            Operation::Get(key) => BatchOp::Get { key },
+            Operation::Put(key, body) => BatchOp::Put {
+                key,
+                value: body.value,
+                ttl_sec: body.ttl_sec,
+                fence: body.fence,
+            },
+            Operation::Cas(body) => {
+                let old = body.old.map(|old| serde_json::from_str(old.get())).transpose();
+                BatchOp::Cas {
+                    key: body.key,
+                    old: old.map_err(|error| D::Error::custom(format_args!("old: {error}")))?,
+                    version: body.version,
+                    new: body.new,
+                    fence: body.fence,
+                }
+            }
+            Operation::Delete(key, query) => BatchOp::Delete {
+                key,
+                version: query.version,
+            },
+            Operation::Lock(key, query) => BatchOp::Lock {
+                key,
+                ttl_sec: query.ttl_sec,
+                owner: query.owner,
+            },
+            Operation::Unlock(key, query) => BatchOp::Unlock {
+                key,
+                token: query.token,
+            },
+        };
+        Ok(Self { op, request_id })
     }
 }
 

@@ -5,6 +5,7 @@
 mod answers;
 mod batch_op;
 mod export;
+mod received;
 mod request;
 mod token;
 
@@ -18,6 +19,7 @@ pub use serde_json::value::RawValue;
 pub use answers::{AnswerError, stored_value};
 pub use batch_op::{BatchOp, NamedOp};
 pub use export::{ExportItem, ExportPage};
+pub use received::{CasRequest, DeleteQuery, IgnoredField, Operation, ReceivedBatch, ReceivedOp};
 pub use request::{ParseRequestNameError, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
 pub use token::Token;
 

@@ -13,7 +13,7 @@ use crate::{KvError, Put as PutOutcome};
 /// The result of one operation of a batch.
 #[derive(Debug, Clone)]
 pub enum OpResult {
-    /// `get`: the value, or `None` when the key is absent.
+    /// `get`: the value, or `None` when the key is absent. Numbers beyond 64 bits are rounded; [`crate::Kv::get_many`] keeps them.
     Got(Option<Versioned<Value>>),
     /// `put`.
     Put(Put),
@@ -130,6 +130,14 @@ pub(crate) fn typed(op: &BatchOp, result: &RawValue) -> OpResult {
         _ => {}
     }
     answer(op, &what(), result).unwrap_or_else(OpResult::Failed)
+}
+
+/// Parses the result of a `get` directly as a `T`.
+pub(crate) fn got<T: DeserializeOwned>(op: &BatchOp, result: &RawValue) -> Result<Option<Versioned<T>>, KvError> {
+    match serde_json::from_str::<Item>(result.get()) {
+        Ok(item) => Versioned::of_item(item).map(Some),
+        Err(_) => typed(op, result).into_got(),
+    }
 }
 
 fn answer(op: &BatchOp, what: &str, result: &RawValue) -> Result<OpResult, KvError> {

@@ -1,18 +1,19 @@
 //! The client and its calls.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http_client::{Credentials, Method};
 use kv_api::{
-    BatchOp, CasAnswer, CasBody, ExportPage, Item, MAX_BATCH_OPS, MAX_SCAN_LIMIT, NamedBatchBody, NamedOp, OkAnswer,
+    BatchOp, CasAnswer, CasRequest, ExportPage, Item, MAX_BATCH_OPS, MAX_SCAN_LIMIT, NamedBatchBody, NamedOp, OkAnswer,
     PutAnswer, PutBody, RawValue, RequestName, ScanAnswer, Version, check_key, encode_key,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::to_raw_value;
 
-use crate::batch::{OpResult, effect, typed};
+use crate::batch::{OpResult, effect, got, typed};
 use crate::transport::{Effect, Transport, named};
 use crate::{KeyRange, KvError, Options, op};
 
@@ -57,13 +58,32 @@ pub enum Put {
     },
 }
 
-/// Options of a put.
+/// Options of a put or a compare-and-swap.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PutOptions {
     /// The value expires after this time.
     pub ttl: Option<Duration>,
     /// The fence. The put is refused if the key has seen a higher one.
     pub fence: Option<u64>,
+}
+
+impl PutOptions {
+    fn ttl_sec(&self) -> Result<Option<f64>, KvError> {
+        let ttl_sec = self.ttl.as_ref().map(Duration::as_secs_f64);
+        ttl_sec.map(kv_api::ttl_ms).transpose()?;
+        Ok(ttl_sec)
+    }
+}
+
+/// What a compare-and-swap expects to find.
+#[derive(Debug, Clone, Copy)]
+pub enum Expected<'a> {
+    /// No value.
+    Absent,
+    /// A value with this version.
+    Version(&'a Version),
+    /// An equal value: numbers by their exact value, objects in any order. `null` also stands for no value.
+    Value(&'a RawValue),
 }
 
 /// The outcome of a compare-and-swap.
@@ -135,6 +155,13 @@ impl Kv {
         })
     }
 
+    /// Makes this client and its clones fail with [`KvError::Unavailable`] until they have seen the KV without an unfinished restore.
+    #[must_use]
+    pub fn unless_half_restored(self) -> Self {
+        self.transport.checks_restore.store(true, Ordering::Relaxed);
+        self
+    }
+
     /// Reads `key`; `None` when it is absent.
     ///
     /// # Errors
@@ -145,6 +172,20 @@ impl Kv {
             .call(Effect::Read, Method::GET, &path_of(key)?, NONE)
             .await?;
         item.map(Versioned::of_item).transpose()
+    }
+
+    /// Reads up to [`MAX_BATCH_OPS`] keys in one request, and gives for each what [`Self::get`] would. Unlike [`OpResult::Got`], a
+    /// [`RawValue`] read this way keeps every digit of its numbers.
+    ///
+    /// # Errors
+    /// If the request as a whole failed.
+    pub async fn get_many<T: DeserializeOwned>(
+        &self,
+        keys: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<Vec<Result<Option<Versioned<T>>, KvError>>, KvError> {
+        let ops = keys.into_iter().map(op::get).collect();
+        let results = self.send_batch(ops, false).await?;
+        Ok(results.iter().map(|(op, result)| got(op, result)).collect())
     }
 
     /// Writes `key`, whatever it holds, and returns its new version.
@@ -171,11 +212,9 @@ impl Kv {
         value: &T,
         options: PutOptions,
     ) -> Result<Put, KvError> {
-        let ttl_sec = options.ttl.as_ref().map(Duration::as_secs_f64);
-        ttl_sec.map(kv_api::ttl_ms).transpose()?;
         let body = PutBody {
             value: raw(key, value)?,
-            ttl_sec,
+            ttl_sec: options.ttl_sec()?,
             fence: options.fence,
         };
         let path = path_of(key)?;
@@ -194,13 +233,34 @@ impl Kv {
         new: &T,
         fence: Option<u64>,
     ) -> Result<Swap, KvError> {
+        let expected = expected.map_or(Expected::Absent, Expected::Version);
+        self.cas_with(key, expected, new, PutOptions { ttl: None, fence }).await
+    }
+
+    /// Writes `new`, with a time to live or a fence, if `key` is as `expected`. Without a time to live, the new value does not expire.
+    ///
+    /// # Errors
+    /// Like [`Self::cas_version`].
+    pub async fn cas_with<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        expected: Expected<'_>,
+        new: &T,
+        options: PutOptions,
+    ) -> Result<Swap, KvError> {
         check_key(key)?;
-        let body = CasBody {
+        let (old, version) = match expected {
+            Expected::Absent => (None, Some(None)),
+            Expected::Version(version) => (None, Some(Some(version.clone()))),
+            Expected::Value(old) => (Some(old.to_owned()), None),
+        };
+        let body = CasRequest {
             key: key.to_owned(),
-            old: None,
-            version: Some(expected.cloned()),
+            old,
+            version,
             new: raw(key, new)?,
-            fence,
+            ttl_sec: options.ttl_sec()?,
+            fence: options.fence,
         };
         let answer: CasAnswer = self.write(Method::POST, "/kv/cas", Some(&body)).await?;
         Swap::of(&format!("CAS {key:?}"), answer)
@@ -243,6 +303,12 @@ impl Kv {
     /// # Errors
     /// If the request as a whole failed. [`KvError::Unknown`] then applies to every operation.
     pub async fn batch(&self, ops: Vec<BatchOp>, ordered: bool) -> Result<Vec<OpResult>, KvError> {
+        let results = self.send_batch(ops, ordered).await?;
+        Ok(results.iter().map(|(op, result)| typed(op, result)).collect())
+    }
+
+    /// Each operation with its result as text.
+    async fn send_batch(&self, ops: Vec<BatchOp>, ordered: bool) -> Result<Vec<(BatchOp, Box<RawValue>)>, KvError> {
         if ops.is_empty() {
             return Ok(Vec::new());
         }
@@ -277,14 +343,11 @@ impl Kv {
                 format_args!("{got} results for {asked} operations"),
             ));
         }
-        let results: Vec<_> = body
-            .ops
-            .iter()
-            .zip(results)
-            .map(|(named, result)| typed(&named.op, &result))
-            .collect();
+        let results: Vec<_> = body.ops.into_iter().map(|named| named.op).zip(results).collect();
         // A batch is answered with 200 even by a kvfront that reaches no node.
-        if matches!(&results[0], OpResult::Failed(error) if error.is_outage()) && !results.iter().any(OpResult::is_done)
+        let mut outcomes = results.iter().map(|(op, result)| typed(op, result));
+        if matches!(outcomes.next(), Some(OpResult::Failed(error)) if error.is_outage())
+            && !outcomes.any(|outcome| outcome.is_done())
         {
             self.transport.fronts.note_refusal(front);
         }

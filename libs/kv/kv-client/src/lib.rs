@@ -30,8 +30,11 @@ mod watch;
 /// The default URL of kvfront.
 pub const DEFAULT_URL: &str = "http://127.0.0.1:9000";
 
+/// The key that exists while `dronedispatch restore` has not finished.
+pub const RESTORE_UNFINISHED: &str = "restore:unfinished";
+
 pub use batch::OpResult;
-pub use client::{BadItem, Kv, Page, Put, PutOptions, Swap, Versioned, key_of};
+pub use client::{BadItem, Expected, Kv, Page, Put, PutOptions, Swap, Versioned, key_of};
 pub use error::KvError;
 pub use http_client::{Credentials, bearer};
 pub use kv_api::{BatchOp, RawValue, Version};

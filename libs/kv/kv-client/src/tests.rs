@@ -1,5 +1,6 @@
 //! The client against the fake server, and against connections that break.
 
+mod exact;
 mod failover;
 mod secrets;
 
@@ -61,6 +62,17 @@ async fn values_and_versions() {
     assert!(matches!(kv.get::<Value>("").await, Err(KvError::Invalid { .. })));
     kv.healthy().await.unwrap();
     assert!(kv.cluster().await.unwrap().get().contains("serving"));
+}
+
+#[tokio::test]
+async fn a_guarded_client_waits_for_the_end_of_a_restore() {
+    let fake = FakeKv::start().await;
+    let (plain, guarded) = (fake.client(), fake.client().unless_half_restored());
+    plain.put(crate::RESTORE_UNFINISHED, &true).await.unwrap();
+    assert!(matches!(guarded.put("k", &1).await, Err(KvError::Unavailable { .. })));
+    assert_eq!(fake.value("k"), None);
+    plain.delete(crate::RESTORE_UNFINISHED).await.unwrap();
+    guarded.put("k", &1).await.unwrap();
 }
 
 #[tokio::test]

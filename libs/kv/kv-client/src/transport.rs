@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use http_client::{Client, Credentials, Error, Method, Response, StatusCode, Url};
@@ -11,7 +12,7 @@ use serde::de::DeserializeOwned;
 use trace::{Context, Kind, Span};
 
 use crate::fronts::Fronts;
-use crate::{KvError, Options};
+use crate::{KvError, Options, RESTORE_UNFINISHED};
 
 /// A stream without data for this long counts as broken: the server sends a sign of life every 10 s.
 const STREAM_SILENCE: Duration = Duration::from_secs(25);
@@ -55,6 +56,8 @@ pub(crate) struct Transport {
     streams: Client,
     pub(crate) fronts: Fronts,
     options: Options,
+    /// Whether the next request must first check for an unfinished restore.
+    pub(crate) checks_restore: AtomicBool,
 }
 
 impl Transport {
@@ -86,6 +89,7 @@ impl Transport {
             streams,
             fronts: Fronts::new(bases),
             options,
+            checks_restore: AtomicBool::new(false),
         }))
     }
 
@@ -120,6 +124,7 @@ impl Transport {
         body: Option<Vec<u8>>,
     ) -> Pin<Box<dyn Future<Output = Result<Answer, KvError>> + Send + 'a>> {
         Box::pin(async move {
+            self.check_restore().await?;
             let name = match effect {
                 Effect::Write => self.new_name(),
                 Effect::Read | Effect::NamedBatch => None,
@@ -134,6 +139,27 @@ impl Transport {
             let answer = self.with_retries(effect, attempt, method, path, body, &what).await;
             answer.inspect_err(|error| span.failed(error))
         })
+    }
+
+    /// A restore begins only in an empty KV, so one look at a whole KV is enough.
+    async fn check_restore(&self) -> Result<(), KvError> {
+        if !self.checks_restore.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let path = format!("/kv/{RESTORE_UNFINISHED}");
+        let attempt = Attempt {
+            name: None,
+            number: 1,
+            context: Context::default(),
+        };
+        let what = named(&Method::GET, &path);
+        let answer = Box::pin(self.with_retries(Effect::Read, attempt, &Method::GET, &path, None, &what)).await?;
+        if answer.status != StatusCode::NOT_FOUND {
+            let detail = "it holds only a part of a backup; run `dronedispatch restore` again to finish it".to_owned();
+            return Err(KvError::Unavailable { detail });
+        }
+        self.checks_restore.store(false, Ordering::Relaxed);
+        Ok(())
     }
 
     /// A name for a new change, if changes are retried.
@@ -235,6 +261,7 @@ impl Transport {
 
     /// Requests `path` from one kvfront after the other until one answers, and returns its number and its answer as a stream.
     pub(crate) async fn stream(&self, path: &str) -> Result<(usize, Response), KvError> {
+        self.check_restore().await?;
         let what = named(&Method::GET, path);
         let mut last = None;
         for (front, base) in self.fronts.in_order() {

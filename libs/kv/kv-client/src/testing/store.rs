@@ -5,12 +5,13 @@ use std::ops::Bound;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kv_api::{
-    AcquireQuery, BatchOp, CasAnswer, CasBody, DEFAULT_LOCK_TTL_SEC, DEFAULT_SCAN_LIMIT, Item, KEY_NOT_FOUND,
-    LockAnswer, MAX_SCAN_LIMIT, NamedBatchBody, PutAnswer, PutBody, RawValue, ReleaseQuery, RenewQuery, ScanAnswer,
-    ScanQuery, Token, Version,
+    AcquireQuery, BatchOp, CasAnswer, CasBody, CasRequest, DEFAULT_LOCK_TTL_SEC, DEFAULT_SCAN_LIMIT, Item,
+    KEY_NOT_FOUND, LockAnswer, MAX_SCAN_LIMIT, NamedBatchBody, PutAnswer, PutBody, RawValue, ReleaseQuery, RenewQuery,
+    ScanAnswer, ScanQuery, Token, Version,
 };
 use register::Ballot;
 use register::ballot::HlcTime;
+use register::change::ExactJson;
 use serde::Serialize;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
@@ -253,17 +254,17 @@ impl Store {
         })
     }
 
-    pub(super) fn cas(&mut self, body: CasBody) -> Reply {
+    pub(super) fn cas(&mut self, body: CasRequest) -> Reply {
+        if let Some(Err(error)) = body.ttl_sec.map(kv_api::ttl_ms) {
+            return invalid(&error);
+        }
         let (current, version) = match self.live(&body.key) {
             Some(entry) => (entry.value.clone(), Some(entry.version.clone())),
             None => (RawValue::NULL.to_owned(), None),
         };
         let expected = match &body.version {
             Some(expected) => *expected == version,
-            None => same(
-                &serde_json::from_str(current.get()).unwrap_or_default(),
-                body.old.as_ref().unwrap_or(&Value::Null),
-            ),
+            None => ExactJson::new(body.old.as_deref().map_or("null", RawValue::get)).equals(current.get()),
         };
         let refused = |fence_seen| CasAnswer {
             ok: false,
@@ -277,7 +278,7 @@ impl Store {
         if let Some(seen) = self.fenced(&body.key, body.fence) {
             return ok(&refused(Some(seen)));
         }
-        let version = self.write(&body.key, body.new, None);
+        let version = self.write(&body.key, body.new, body.ttl_sec);
         ok(&CasAnswer {
             ok: true,
             current: None,
@@ -360,13 +361,13 @@ impl Store {
                 version,
                 new,
                 fence,
-            } => self.cas(CasBody {
+            } => self.cas(CasRequest::from(CasBody {
                 key,
                 old,
                 version,
                 new,
                 fence,
-            }),
+            })),
             BatchOp::Delete { key, version } => self.delete(&key, version.as_ref()),
             BatchOp::Lock { key, ttl_sec, owner } => self.acquire(&key, &AcquireQuery { ttl_sec, owner }),
             BatchOp::Unlock { key, token } => self.release(&key, &ReleaseQuery { token }),
@@ -458,19 +459,5 @@ fn lock_answer(ok: bool, left: Duration, holder: Option<(Token, u64)>) -> LockAn
         expires_in_sec: Some(left.as_secs_f64()),
         token,
         fence,
-    }
-}
-
-/// Equality of JSON values with numbers compared by value.
-fn same(a: &Value, b: &Value) -> bool {
-    match (a, b) {
-        (Value::Number(a), Value::Number(b)) => {
-            a == b || (a.as_f64().zip(b.as_f64())).is_some_and(|(a, b)| a.total_cmp(&b).is_eq())
-        }
-        (Value::Array(a), Value::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same(a, b)),
-        (Value::Object(a), Value::Object(b)) => {
-            a.len() == b.len() && a.iter().all(|(key, a)| b.get(key).is_some_and(|b| same(a, b)))
-        }
-        _ => a == b,
     }
 }
