@@ -5,12 +5,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use expr::Json;
 use http::{HeaderMap, HeaderName, Method, StatusCode};
-use jobs::queue::{self, Outcome, SettleError, Settled, settle};
+use jobs::queue::{self, LaneHealth, Outcome, SettleError, Settled, settle, settle_with_lane};
 use jobs::{Clock, DbError, Handler, Next, Transaction};
 use requests::Refusal;
 use requests::stored::json;
-use serde::Deserialize;
 
 use crate::callbacks::Callbacks;
 use crate::core::attempt::{AttemptResult, Earlier, KEYS_KNOWN_MS, judge};
@@ -19,8 +19,10 @@ use crate::engine::{CallBody, Engine, LockedWorkflow, WakeBody};
 use crate::external_events::Arrival;
 use crate::job_kinds::{ARRIVAL, CALL, START, TELL};
 use crate::metrics::WorkflowMetrics;
-use crate::sending::{Sending, Services, means};
-use crate::starts::StartBody;
+use crate::responses::{self, classify};
+use crate::sending::{Sending, Services};
+use crate::tell::TellBody;
+use crate::triggers::StartBody;
 
 /// The service that receives notifications about workflows.
 pub(crate) const DISTRIBUTOR: &str = "distributor";
@@ -36,12 +38,6 @@ pub(crate) struct Caller {
     pub(crate) callbacks: Arc<Callbacks>,
     pub(crate) clock: Clock,
     pub(crate) metrics: WorkflowMetrics,
-}
-
-#[derive(Debug, Deserialize)]
-struct TellBody {
-    owner: String,
-    message: expr::Json,
 }
 
 impl Caller {
@@ -71,11 +67,12 @@ impl Caller {
             parameters: request.parameters.as_ref(),
             timeout: Duration::from_millis(request.timeout_ms.max(1).cast_unsigned()),
             key: &key,
+            chain: &body.chain,
             headers,
         };
         match self.services.send(sent).await {
             Ok(reply) if request.calls_back && reply.status == StatusCode::ACCEPTED => AttemptResult::Accepted,
-            Ok(reply) => means(&reply, about.purpose),
+            Ok(reply) => classify(&reply, about.purpose),
             Err(tried) => tried,
         }
     }
@@ -83,7 +80,7 @@ impl Caller {
     /// Submits a message to the distributor, if there is one.
     async fn tell(&self, key: &str, told: &TellBody) -> AttemptResult {
         if let Ok(None) = self.services.find(&told.owner, DISTRIBUTOR).await {
-            return AttemptResult::Done(expr::Json::Null);
+            return AttemptResult::Done(Json::Null);
         }
         let sent = Sending {
             owner: &told.owner,
@@ -93,10 +90,11 @@ impl Caller {
             parameters: Some(&told.message),
             timeout: DISTRIBUTOR_TIMEOUT,
             key,
+            chain: &told.chain,
             headers: HeaderMap::new(),
         };
         match self.services.send(sent).await {
-            Ok(reply) => means(&reply, Purpose::Work),
+            Ok(reply) => classify(&reply, Purpose::Work),
             Err(tried) => tried,
         }
     }
@@ -143,7 +141,10 @@ impl Handler for Caller {
         let tried = result.and_then(Option::as_ref).unwrap_or(&AttemptResult::Expired);
         match job.kind.as_str() {
             CALL => self.called(tx, job, tried, now),
-            TELL => Ok((settle(tx, job, &told(tried), now)?, Next::default())),
+            TELL => {
+                let settled = settle_with_lane(tx, job, &told(job, tried), lane_health(tried), now)?;
+                Ok((settled, Next::default()))
+            }
             START => {
                 let settled = settle(tx, job, &Outcome::Done, now)?;
                 let start: StartBody = json(&job.body)?;
@@ -156,14 +157,57 @@ impl Handler for Caller {
                 let arrival: Arrival = json(&job.body)?;
                 let data = arrival.data(tx)?;
                 let event = Event::Arrived(arrival.job, data);
-                self.end(tx, job, &arrival.workflow, event, now)
+                self.end(tx, job, &Outcome::Done, &arrival.workflow, event, now)
             }
             _ => {
                 let body: WakeBody = json(&job.body)?;
                 let event = body.job.map_or(Event::TimeIsUp, Event::Woken);
-                self.end(tx, job, &body.workflow, event, now)
+                self.end(tx, job, &Outcome::Done, &body.workflow, event, now)
             }
         }
+    }
+
+    fn abandon(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &jobs::Job,
+        reason: &str,
+        now: i64,
+    ) -> Result<Settled, SettleError> {
+        let dead = Outcome::Dead {
+            error: reason.to_owned(),
+        };
+        let given_up = |job| Event::GivenUp {
+            job,
+            reason: reason.to_owned(),
+        };
+        let (workflow, event) = match job.kind.as_str() {
+            TELL => return settle(tx, job, &dead, now),
+            START => {
+                let settled = settle(tx, job, &dead, now)?;
+                // The failed workflow takes the job's place: a person can see and retry it.
+                queue::delete(tx, &job.id)?;
+                let start: StartBody = json(&job.body)?;
+                if let Some(state) = start.fail(&self.engine, tx, reason, now).map_err(DbError::from)? {
+                    self.metrics.plan(&job.id, &state, now);
+                }
+                return Ok(settled);
+            }
+            CALL => {
+                let body: CallBody = json(&job.body)?;
+                (body.workflow, given_up(Some(body.order.job)))
+            }
+            ARRIVAL => {
+                let arrival: Arrival = json(&job.body)?;
+                (arrival.workflow, given_up(Some(arrival.job)))
+            }
+            _ => {
+                let body: WakeBody = json(&job.body)?;
+                (body.workflow, given_up(body.job))
+            }
+        };
+        let (settled, _) = self.end(tx, job, &dead, &workflow, event, now)?;
+        Ok(settled)
     }
 
     fn recorded(&self, job: &jobs::Job) {
@@ -172,13 +216,20 @@ impl Handler for Caller {
 }
 
 /// The job outcome for an attempt to notify the distributor.
-fn told(tried: &AttemptResult) -> Outcome {
+fn told(job: &jobs::Job, tried: &AttemptResult) -> Outcome {
     match tried {
-        AttemptResult::Done(_)
-        | AttemptResult::Unusable(_)
-        | AttemptResult::Accepted
-        | AttemptResult::Refused(_)
-        | AttemptResult::Expired => Outcome::Done,
+        AttemptResult::Done(_) | AttemptResult::Unusable(_) | AttemptResult::Accepted => Outcome::Done,
+        AttemptResult::Refused(error) => {
+            tracing::error!(job = job.id, error, "the distributor rejected a notification");
+            Outcome::Done
+        }
+        AttemptResult::Expired => {
+            tracing::error!(
+                job = job.id,
+                "a notification expired before the distributor accepted it"
+            );
+            Outcome::Done
+        }
         AttemptResult::Away { error, retry_after, .. } => Outcome::Unavailable {
             error: error.clone(),
             retry_after: *retry_after,
@@ -191,6 +242,18 @@ fn told(tried: &AttemptResult) -> Outcome {
             repeats_max: None,
             pause: None,
         },
+    }
+}
+
+/// What an attempt shows about its service. Any response but "unavailable" shows that other calls need not wait.
+fn lane_health(tried: &AttemptResult) -> LaneHealth {
+    match tried {
+        AttemptResult::Away { retry_after, .. } => LaneHealth::Down {
+            retry_after: *retry_after,
+        },
+        // Each step has its own timeout, so one that is too short must not pause the others.
+        AttemptResult::Unclear(_) | AttemptResult::Expired => LaneHealth::Unknown,
+        _ => LaneHealth::Up,
     }
 }
 
@@ -212,13 +275,21 @@ impl Caller {
             runs: job.run,
             cut_off_since: job.cut_off_since,
         };
-        let verdict = judge(&workflow.definition, &workflow.state, &body.order, earlier, tried, now);
-        let settled = settle(tx, job, &verdict.outcome, now)?;
+        let mut verdict = judge(&workflow.definition, &workflow.state, &body.order, earlier, tried, now);
+        let settled = settle_with_lane(tx, job, &verdict.outcome, lane_health(tried), now)?;
         if let Some(at) = verdict.expires_at {
             queue::set_expiry(tx, &job.id, at)?;
         }
         if verdict.events.is_empty() {
             return Ok((settled, Next::default()));
+        }
+        if let AttemptResult::Done(result) = tried
+            && let Some(error) = responses::json_error(result)
+        {
+            let warning = format!("the result is text, because the response is not valid JSON: {error}");
+            verdict
+                .events
+                .insert(0, Event::StepWarned(body.order.job.step, warning));
         }
         let changed = workflow.happen(tx, verdict.events, now).map_err(DbError::from)?;
         self.metrics.plan(&job.id, &changed.state, now);
@@ -230,12 +301,13 @@ impl Caller {
         &self,
         tx: &mut dyn Transaction,
         job: &jobs::Job,
+        outcome: &Outcome,
         workflow: &str,
         event: Event,
         now: i64,
     ) -> Result<(Settled, Next), SettleError> {
         let workflow = self.open(tx, workflow)?;
-        let settled = settle(tx, job, &Outcome::Done, now)?;
+        let settled = settle(tx, job, outcome, now)?;
         let Some(workflow) = workflow else {
             return Ok((settled, Next::default()));
         };

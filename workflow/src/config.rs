@@ -3,15 +3,25 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use clap::Parser;
+use clap::{ArgAction, Parser};
 use service::door::DoorArgs;
 use service::program::Program;
-use service::settings::{CommonArgs, SettingError, positive};
+use service::settings::{CommonArgs, SettingError, positive, switch};
 
+use crate::database::{self, ServerArgs};
 use crate::services::{self, Service};
 
 /// Port of the workflow service unless `LISTEN` says otherwise.
 const DEFAULT_PORT: u16 = 8400;
+/// Variables of the MS09 manager that this service has no use for, and why.
+const UNUSED_VARIABLES: [(&[&str], &str); 3] = [
+    (&["REDIS_URL", "REDIS_POOL_SIZE"], "the workflow service needs no cache"),
+    (
+        &["RABBITMQ_HOST", "RABBITMQ_PORT", "RABBITMQ_USER", "RABBITMQ_PASSWORD"],
+        "the workflow service needs no broker; a destination of the distributor can publish its events to one",
+    ),
+    (&["PROMETHEUS_URL", "GRAFANA_URL"], "let Prometheus scrape /metrics"),
+];
 
 /// Carries out workflows: calls services in order, waits, asks people, and undoes what was done when a later step fails.
 #[derive(Debug, Clone, Parser)]
@@ -28,6 +38,10 @@ pub struct Config {
     /// A PostgreSQL server to use instead, postgres://user:password@host/database?sslmode=require; several workflow services may share it
     #[arg(long, env = "DATABASE_URL", value_name = "URL", hide_env_values = true)]
     pub database_url: Option<String>,
+
+    /// The same server, named in parts.
+    #[command(flatten)]
+    pub db_server: ServerArgs,
 
     /// Services that workflows may call, NAME=http://host:port; separated by commas. The API can register more
     #[arg(long, env = "SERVICES", value_delimiter = ',', value_name = "SERVICES")]
@@ -49,6 +63,11 @@ pub struct Config {
     #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
     pub kv_url: String,
 
+    /// Only accept `dronedispatch restore`, and do nothing else (1 or 0)
+    #[arg(long, env = "FOR_RESTORE", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true,
+        action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
+    pub for_restore: bool,
+
     /// Who is let in.
     #[command(flatten)]
     pub door: DoorArgs,
@@ -59,7 +78,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// The services by name.
+    /// The services by name. The first entry for a name wins.
     pub(crate) fn services(&self) -> Result<services::ConfiguredServices, SettingError> {
         let read = |text: &String| -> Result<(String, Service), SettingError> {
             let refuse =
@@ -68,10 +87,21 @@ impl Config {
         };
         self.services
             .iter()
+            .rev()
             .filter(|text| !text.trim().is_empty())
             .map(read)
             .collect()
     }
+}
+
+/// A warning for each variable in the environment that users expect to have an effect, and that has none.
+pub(crate) fn unused_variables() -> impl Iterator<Item = String> {
+    // Kubernetes sets NAME_PORT=tcp://… by itself, for every service in the namespace.
+    let is_set = |name: &str| std::env::var(name).is_ok_and(|value| !value.is_empty() && !value.starts_with("tcp://"));
+    UNUSED_VARIABLES.into_iter().flat_map(move |(names, reason)| {
+        let set = names.iter().filter(move |name| is_set(name));
+        set.map(move |name| format!("{name} has no effect: {reason}"))
+    })
 }
 
 impl Program for Config {
@@ -90,6 +120,7 @@ impl Program for Config {
     }
 
     fn validate(&self) -> Result<(), SettingError> {
+        database::choose(self)?;
         self.services().map(drop)
     }
 }
@@ -99,6 +130,12 @@ mod tests {
     use service::settings::try_parse_from;
 
     use super::*;
+
+    #[test]
+    fn the_first_entry_for_a_service_wins() {
+        let config: Config = try_parse_from(["workflow", "--services", "pay=http://mine,pay=http://default"]).unwrap();
+        assert_eq!(config.services().unwrap()["pay"].url, "http://mine");
+    }
 
     #[test]
     fn services_are_named() {

@@ -10,6 +10,7 @@ use jobs::queue::SettleError;
 use jobs::{Clock, Database, DbError, Handler, Transaction};
 use outbound::{Outbound, Rules};
 use requests::Refusal;
+use requests::chain::Chain;
 use requests::stored::json;
 use serde_json::json;
 use service::metrics::Metrics;
@@ -158,10 +159,11 @@ fn start(engine: &Engine, tx: &mut dyn Transaction) -> Result<bool, Refusal> {
         id: definition.id,
         version: definition.version,
         document_hash: definitions::keep(tx, &document, 1)?,
-        input: serde_json::Value::Null,
+        input: Json::Null,
         key: "once".to_owned(),
         body_hash: String::new(),
         follows: false,
+        cause: Chain::default(),
     };
     Ok(start.start(engine, tx, "o", 1)?.state.is_some())
 }

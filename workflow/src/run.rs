@@ -6,22 +6,23 @@ use std::time::Duration;
 use access::{Access, KeySource};
 use anyhow::Context;
 use jobs::lanes::Places;
-use jobs::{Clock, Database, Figures, Worker};
-use outbound::tls::client_config;
+use jobs::{Clock, Figures, Worker};
 use outbound::{Outbound, Rules};
 use requests::{Store, with_own_errors};
 use service::http::{Server, serve_router};
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
+use snapshot::Snapshots;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 
 use crate::api::{self, App};
 use crate::callbacks::Callbacks;
 use crate::caller::Caller;
-use crate::config::Config;
+use crate::config::{self, Config};
 use crate::core::document::DOCUMENT_MAX;
+use crate::database;
 use crate::engine::Engine;
 use crate::metrics::WorkflowMetrics;
 use crate::sending::Services;
@@ -50,14 +51,21 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let access = Access::new(Config::NAME, &config.door, KeySource::Required(&config.kv_url))?;
     let configured = Arc::new(config.services()?);
     let http = Outbound::new(Rules::everything(), config.ca_file.as_deref()).context("CA_FILE (--ca-file)")?;
-    let db = match &config.database_url {
-        Some(url) => Database::postgres(url, Config::NAME, TABLES, client_config(config.ca_file.as_deref())?).await?,
-        None => Database::sqlite(&config.db_file, TABLES).await?,
-    };
+    for warning in config::unused_variables() {
+        tracing::warn!("{warning}");
+    }
+    let db = database::open(&config).await?;
+    let snapshots = Snapshots::new(snapshot::Service::Workflow, db.clone(), TABLES, &["secrets"]);
+    if config.for_restore || snapshots.is_half_restored().await? {
+        snapshots.serve_restore(listener, &access, shutdown).await;
+        db.close().await;
+        return Ok(());
+    }
     let metrics = Metrics::new(Config::NAME);
     let figures = WorkflowMetrics::new(&metrics);
     let tasks = Tasks::new(shutdown.clone());
     access.start(&tasks);
+    db.watch(&tasks);
     let (clock, wake, engine) = (Clock::system(), Arc::new(Notify::new()), Arc::new(Engine::default()));
 
     let services = Services::new(db.clone(), http, &access, Arc::clone(&configured));
@@ -87,7 +95,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     tasks.spawn("sweep", NEVER, |beat, shutdown| sweeper.run(beat, shutdown));
 
     let app = Arc::new(App {
-        store: Store { db, wake },
+        store: Store { db: db.clone(), wake },
         engine,
         configured,
         clock,
@@ -96,9 +104,10 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         callbacks,
         has_room,
     });
-    let router =
-        Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(api::routes().with_state(app));
+    let routes = api::routes().with_state(app).merge(snapshots.routes());
+    let router = Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(routes);
     serve_router(listener, with_own_errors(router), access.limits(), shutdown).await;
     tasks.stop().await;
+    db.close().await;
     Ok(())
 }

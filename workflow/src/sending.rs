@@ -1,4 +1,4 @@
-//! Requests to services, and what their answers mean.
+//! Requests to services.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,21 +6,18 @@ use std::time::{Duration, Instant};
 
 use access::Access;
 use expr::Json;
-use http::header::{AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use jobs::{Database, DbError};
-use outbound::{Outbound, Reply, SHORT_REPLY_BYTES, SendError};
-use serde_json::Value;
+use outbound::{Outbound, Reply, SendError};
+use requests::chain::Chain;
 use url::Url;
 
 use crate::core::attempt::AttemptResult;
-use crate::core::event::Purpose;
-use crate::core::size::check_size;
 use crate::own_services::{self, OwnServices};
+use crate::responses::BODY_MAX_BYTES;
 use crate::services::{self, ConfiguredServices, Service};
 
-/// Longest result of a step, in bytes.
-const RESULT_MAX: usize = 256 * 1024;
 /// How long a service is cached. Other instances that share the database see a change after at most this long.
 const KNOWN_FOR: Duration = Duration::from_secs(1);
 
@@ -90,13 +87,14 @@ impl Services {
         let parameters = sent.parameters.filter(|_| has_body);
         let mut headers = sent.headers;
         add_headers(&mut headers, &service, sent.key).map_err(away)?;
+        sent.chain.insert_into(&mut headers);
         let request = outbound::Request {
             method: sent.method,
             url: url.as_str(),
             headers,
             body: parameters.map(Json::to_string).unwrap_or_default().into(),
             timeout: sent.timeout,
-            reply_max_bytes: RESULT_MAX + 1,
+            reply_max_bytes: BODY_MAX_BYTES + 1,
         };
         let is_own = own_services::NAMES.contains(&sent.service) && self.configured.get(sent.service) == Some(&service);
         let reply = match &self.own {
@@ -122,6 +120,8 @@ pub(crate) struct Sending<'a> {
     pub(crate) timeout: Duration,
     /// The idempotency key
     pub(crate) key: &'a str,
+    /// What led to the request, in case it leads back to us
+    pub(crate) chain: &'a Chain,
     pub(crate) headers: HeaderMap,
 }
 
@@ -175,49 +175,6 @@ fn token(name: &str) -> Result<String, String> {
     std::fs::read_to_string(file).map_err(|error| format!("{name}_FILE: {error}"))
 }
 
-/// Classifies a response as the result of an attempt.
-pub(crate) fn means(reply: &Reply, purpose: Purpose) -> AttemptResult {
-    let beginning = &reply.body[..reply.body.len().min(SHORT_REPLY_BYTES)];
-    let text: String = String::from_utf8_lossy(beginning).chars().take(300).collect();
-    let error = format!("{}: {text}", reply.status);
-    match reply.status.as_u16() {
-        200..=299 => match result(&reply.body) {
-            Ok(result) => AttemptResult::Done(result),
-            Err(error) => AttemptResult::Unusable(error),
-        },
-        // A resource that does not exist needs no undo.
-        404 | 410 if matches!(purpose, Purpose::Undo(_)) => AttemptResult::Done(Json::Null),
-        401 | 403 | 404 | 408 => AttemptResult::Missing(error),
-        409 => AttemptResult::Conflict(error),
-        // A proxy answers 502 when the service behind it is down, and also when it fails in the middle of a request.
-        429 | 502 | 503 => {
-            let wait = reply
-                .headers
-                .get(RETRY_AFTER)
-                .and_then(|wait| wait.to_str().ok()?.trim().parse().ok());
-            let outcome = serde_json::from_slice::<Value>(&reply.body).unwrap_or_default();
-            AttemptResult::Away {
-                error,
-                retry_after: wait.map(Duration::from_secs),
-                may_have_acted: reply.status == StatusCode::BAD_GATEWAY || outcome["outcome"] == "unknown",
-            }
-        }
-        504 => AttemptResult::Unclear(error),
-        500..=599 => AttemptResult::Failed(error),
-        _ => AttemptResult::Refused(error),
-    }
-}
-
-/// Parses a response body. An empty body is null, and a body that is not JSON becomes a string.
-fn result(body: &[u8]) -> Result<Json, String> {
-    if body.iter().all(u8::is_ascii_whitespace) {
-        return Ok(Json::Null);
-    }
-    let result = serde_json::from_slice(body).unwrap_or_else(|_| String::from_utf8_lossy(body).into_owned().into());
-    check_size("the answer", &result, RESULT_MAX).map_err(|error| error.to_string())?;
-    Ok(result)
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -230,12 +187,11 @@ mod tests {
             url: "http://pay:9100/v1/".to_owned(),
             token_env: None,
         };
-        let shown =
-            |path: &str, query: Option<Value>| url(&service, path, query.map(Json::from).as_ref()).map(String::from);
+        let shown = |path: &str, query: Option<Json>| url(&service, path, query.as_ref()).map(String::from);
         assert_eq!(shown("charges/7", None).as_deref(), Ok("http://pay:9100/v1/charges/7"));
         let query = json!({ "zone": "A & B", "n": 5, "none": null });
         assert_eq!(
-            shown("/charges", Some(query)).as_deref(),
+            shown("/charges", Some(query.into())).as_deref(),
             Ok("http://pay:9100/v1/charges?n=5&zone=A+%26+B")
         );
         for path in ["charges/../../admin", "..", "charges/%2e%2e/%2e%2e/admin", "."] {

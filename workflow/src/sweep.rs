@@ -8,15 +8,17 @@ use service::{Heartbeat, Shutdown};
 use tokio::sync::watch;
 
 use crate::core::state::Status;
-use crate::external_events;
 use crate::job_kinds::ARRIVAL;
 use crate::metrics::WorkflowMetrics;
 use crate::workflows::count_stuck;
+use crate::{chains, external_events};
 
 const EVERY: Duration = Duration::from_secs(30);
 const DAY_MS: i64 = 86_400_000;
 /// Workflows deleted in one transaction, so that others do not wait long.
 const BATCH: i64 = 500;
+/// How long the event of a workflow's end is kept even if the database is full.
+const END_EVENTS_MIN_MS: i64 = 10 * 60_000;
 
 /// Sweeps until shutdown.
 #[derive(Debug)]
@@ -92,11 +94,21 @@ fn sweep(tx: &mut dyn Transaction, now: i64, keep_ms: i64, keep_max_bytes: i64) 
         &[before.into(), BATCH.into()],
     )?;
     delete(tx, &old, now)?;
+    // Every end of a workflow is an event, so in a full database these have to go early too.
+    let ends_before = if is_full { now - END_EVENTS_MIN_MS } else { 0 };
     // Jobs that bring an event to a workflow still need it.
     tx.execute(
-        "DELETE FROM events WHERE created_at < $1 AND NOT EXISTS (SELECT 1 FROM jobs WHERE kind = $2)",
-        &[(now - external_events::KEPT_MS).into(), ARRIVAL.into()],
+        "DELETE FROM events
+         WHERE (created_at < $1
+                 OR (created_at < $3 AND name IN ('workflow_completed', 'workflow_failed', 'workflow_cancelled')))
+             AND NOT EXISTS (SELECT 1 FROM jobs WHERE kind = $2 AND state <> 'dead')",
+        &[
+            (now - external_events::KEPT_MS).into(),
+            ARRIVAL.into(),
+            ends_before.into(),
+        ],
     )?;
+    chains::delete_idle(tx, now)?;
     Ok(Swept {
         has_more: old.len() as i64 == BATCH || (is_full && !old.is_empty()),
         used_bytes: tx.used_bytes()?.unwrap_or(0),

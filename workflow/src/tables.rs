@@ -3,7 +3,7 @@
 use jobs::db::Migrations;
 
 /// All migration steps. A released step never changes.
-pub(crate) const TABLES: Migrations = Migrations(&[jobs::queue::TABLES, FIRST]);
+pub(crate) const TABLES: Migrations = Migrations(&[jobs::queue::TABLES, FIRST, SECOND]);
 
 /// - `workflow_documents`: documents by the hash of their text. They never change, so running workflows keep theirs.
 /// - `workflow_definitions`: documents that have a name, by version. `trigger_event` starts one.
@@ -97,4 +97,19 @@ const FIRST: &str = "
         PRIMARY KEY (workflow_id, name, event_id)
     );
     CREATE TABLE secrets (name TEXT PRIMARY KEY, value TEXT NOT NULL);
+";
+
+/// - `chains`: how many workflows a chain has started, by the id of its first workflow. Chains of one or two have no row.
+/// - `events_key`: a step that begins to wait looks for its key among all events since its workflow began.
+const SECOND: &str = "
+    CREATE TABLE chains (
+        owner TEXT NOT NULL,
+        origin TEXT NOT NULL,
+        descendants BIGINT NOT NULL,
+        looping BIGINT NOT NULL,
+        used_at BIGINT NOT NULL,
+        PRIMARY KEY (owner, origin)
+    );
+    CREATE INDEX chains_used ON chains (used_at);
+    CREATE INDEX events_key ON events (owner, name, key, created_at);
 ";

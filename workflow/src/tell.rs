@@ -3,6 +3,9 @@
 use jobs::queue::{self, NewJob};
 use jobs::{Priority, Transaction};
 use requests::Refusal;
+use requests::chain::Chain;
+use requests::stored::text;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::core::document::Kind;
@@ -10,17 +13,27 @@ use crate::core::state::{State, StepStatus};
 use crate::engine::LockedWorkflow;
 use crate::external_events::ExternalEvent;
 use crate::job_kinds::TELL;
-use crate::starts;
+use crate::triggers;
 
 /// A message is tried for a day.
 const PATIENCE_MS: i64 = 86_400_000;
 
+/// The body of a job that notifies the distributor.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TellBody {
+    pub(crate) owner: String,
+    pub(crate) message: expr::Json,
+    #[serde(default)]
+    pub(crate) chain: Chain,
+}
+
 impl LockedWorkflow {
-    /// Notifies the distributor when a workflow ends or a step needs a person. An end may also trigger other workflows.
+    /// Notifies the distributor when a workflow ends or a step needs a person. An end is also an event for other workflows.
     pub(crate) fn tell(&mut self, tx: &mut dyn Transaction, before: &State, now: i64) -> Result<(), Refusal> {
         let state = &self.state;
         let mut told = Vec::new();
-        if state.status != before.status && state.status.has_ended() {
+        // A retry can fail again within one transition, which changes only the time.
+        if state.status.has_ended() && (state.status, state.ended_at) != (before.status, before.ended_at) {
             told.push((format!("workflow_{}", state.status.name()), None));
         }
         for (step, (old, new)) in before.steps.iter().zip(&state.steps).enumerate() {
@@ -41,11 +54,15 @@ impl LockedWorkflow {
                 "reason": step.map_or(state.reason.clone(), |step| state.steps[step].needs.clone()),
             });
             let id = format!("{}.tell.{}.{index}", state.id, self.log_length);
-            let body = json!({ "owner": self.owner, "message": { "data_type": name, "payload": data } }).to_string();
+            let body = TellBody {
+                owner: self.owner.clone(),
+                message: json!({ "data_type": name, "payload": data }).into(),
+                chain: state.chain.clone(),
+            };
             let job = NewJob {
                 id: &id,
                 kind: TELL,
-                body: &body,
+                body: &text(&body),
                 lane: &format!("{TELL}/{}", self.owner),
                 priority: Priority::Low,
                 due_at: now,
@@ -57,7 +74,7 @@ impl LockedWorkflow {
                 let (key, data) = (state.id.clone(), data.into());
                 let event = ExternalEvent { id, name, key, data };
                 if event.happen(tx, &self.owner, now)? && !state.follows {
-                    starts::trigger(tx, &self.owner, &event, true, now)?;
+                    triggers::enqueue(tx, &self.owner, &event, &state.chain, true, now)?;
                 }
             }
         }

@@ -4,33 +4,36 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use requests::Refusal;
-use requests::checks::check_json;
 use serde::Deserialize;
-use serde_json::{Value, json};
-use service::http::{Json, Path};
+use serde_json::json;
+use service::http::{Json, Path, Warnings};
 
 use super::{Answer, App};
 use crate::core::event::{Answer as Outcome, Event, Job, Purpose};
+use crate::core::size::check_size;
 use crate::starts::INPUT_MAX;
 
 /// The result of a call.
 #[derive(Debug, Deserialize)]
-#[serde(tag = "status", rename_all = "lowercase")]
-pub(super) enum Body {
-    Completed {
-        #[serde(default)]
-        result: Value,
-    },
-    Failed {
-        #[serde(default)]
-        error: Option<String>,
-    },
+pub(super) struct Body {
+    status: CallStatus,
+    #[serde(default)]
+    result: expr::Json,
+    error: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum CallStatus {
+    Completed,
+    Failed,
 }
 
 /// Receives a callback. The secret token in the URL authenticates the service.
 pub(super) async fn receive(
     State(app): State<Arc<App>>,
     Path((call, token)): Path<(String, String)>,
+    warnings: Warnings,
     Json(body): Json<Body>,
 ) -> Answer {
     let unknown = || Refusal::NotFound("no such call".to_owned());
@@ -43,13 +46,22 @@ pub(super) async fn receive(
         return Err(unknown().into());
     };
     let run = run.parse().map_err(|_| unknown())?;
-    let answer = match body {
-        Body::Completed { result } => {
-            check_json("result", &result, INPUT_MAX)?;
-            Outcome::Done(result.into())
+    let answer = match body.status {
+        CallStatus::Completed => {
+            check_size("result", &body.result, INPUT_MAX)?;
+            if body.error.is_some() {
+                warnings.add(r#"error is ignored, because status is "completed""#);
+            }
+            Outcome::Done(body.result)
         }
-        Body::Failed { error } => {
-            Outcome::Refused(error.unwrap_or_else(|| "the service says that it failed".to_owned()))
+        CallStatus::Failed => {
+            if !body.result.is_null() {
+                warnings.add(r#"result is ignored, because status is "failed""#);
+            }
+            Outcome::Refused(
+                body.error
+                    .unwrap_or_else(|| "the service says that it failed".to_owned()),
+            )
         }
     };
     let (engine, now) = (Arc::clone(&app.engine), app.clock.now());

@@ -5,18 +5,19 @@ use std::sync::Arc;
 use axum::extract::State;
 use futures_util::{StreamExt, stream};
 use http::HeaderMap;
-use requests::checks::take_key;
+use requests::chain::Chain;
 use requests::{Refusal, describe};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use service::auth::Principal;
-use service::http::{ApiError, Json};
-use uuid::Uuid;
+use service::http::{ApiError, Json, Warnings};
 
-use super::workflows::{begin, change};
-use super::{Answer, App};
+use super::workflows::{Started, begin, change, idempotency_key};
+use super::{Answer, App, reject_ignored_limits};
 use crate::core::event::Event;
 use crate::core::state::Status;
+use crate::start_request::StartRequest;
+use crate::workflows::StatusResponse;
 use crate::{overview, sweep, workflows};
 
 /// Most workflows of one call.
@@ -28,7 +29,7 @@ const DAY_MS: f64 = 86_400_000.0;
 /// The body of `/workflows/bulk/start`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Starts {
-    workflows: Vec<Value>,
+    workflows: Vec<expr::Json>,
 }
 
 /// The body of `/workflows/bulk/status` and `/workflows/bulk/cancel`.
@@ -38,6 +39,21 @@ pub(super) struct Ids {
     reason: Option<String>,
 }
 
+/// The response of a bulk route.
+#[derive(Debug, Serialize)]
+pub(super) struct Results<T> {
+    results: Vec<ItemResult<T>>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum ItemResult<T> {
+    Done(T),
+    Error(Value),
+}
+
+type Many<T> = Result<Json<Results<T>>, ApiError>;
+
 fn check(field: &str, count: usize) -> Result<(), Refusal> {
     if (1..=MANY_MAX).contains(&count) {
         return Ok(());
@@ -46,49 +62,69 @@ fn check(field: &str, count: usize) -> Result<(), Refusal> {
 }
 
 /// One answer for each item, in the same order.
-async fn each<T, F>(items: Vec<T>, act: impl Fn(usize, T) -> F) -> Answer
+async fn each<T, R, F>(items: Vec<T>, act: impl Fn(usize, T) -> F) -> Many<R>
 where
-    F: Future<Output = Result<Value, ApiError>>,
+    F: Future<Output = Result<R, ApiError>>,
 {
     let answers = stream::iter(items.into_iter().enumerate().map(|(number, item)| {
         let answer = act(number, item);
-        async { answer.await.unwrap_or_else(|error| describe(&error).1) }
+        async {
+            answer
+                .await
+                .map_or_else(|error| ItemResult::Error(describe(&error).1), ItemResult::Done)
+        }
     }));
-    let results: Vec<Value> = answers.buffered(AT_ONCE).collect().await;
-    Ok(Json(json!({ "results": results })))
+    let results = answers.buffered(AT_ONCE).collect().await;
+    Ok(Json(Results { results }))
 }
 
 /// Starts many workflows. With an idempotency key, a repetition starts only those that are missing.
 pub(super) async fn start(
     State(app): State<Arc<App>>,
     principal: Principal,
+    warnings: Warnings,
     headers: HeaderMap,
     Json(body): Json<Starts>,
-) -> Answer {
+) -> Many<Started> {
     app.need_room()?;
+    reject_ignored_limits(&warnings, &["dry_run"])?;
     check("workflows", body.workflows.len())?;
-    let mut key = None;
-    take_key(&headers, &mut key)?;
-    let key = key.unwrap_or_else(|| Uuid::now_v7().to_string());
+    let (key, cause) = (idempotency_key(&headers)?, Chain::from_headers(&headers)?);
     each(body.workflows, async |number, workflow| {
-        let (_, answer) = begin(&app, &principal.tenant, workflow, format!("{key}.{number}")).await?;
-        Ok(answer)
+        let request = StartRequest::new(workflow, format!("{key}.{number}"), cause.clone())?;
+        let about_item = Warnings::default();
+        let (_, started) = begin(&app, &principal.tenant, request, &about_item).await?;
+        Ok(started.with_warnings(&about_item))
     })
     .await
 }
 
 /// The status of many workflows, without their steps.
-pub(super) async fn status(State(app): State<Arc<App>>, principal: Principal, Json(body): Json<Ids>) -> Answer {
+pub(super) async fn status(
+    State(app): State<Arc<App>>,
+    principal: Principal,
+    warnings: Warnings,
+    Json(body): Json<Ids>,
+) -> Many<StatusResponse> {
     check("workflow_ids", body.workflow_ids.len())?;
+    if body.reason.is_some() {
+        warnings.add("reason is ignored; only bulk/cancel takes one");
+    }
     each(body.workflow_ids, async |_, id| {
         let (engine, owner) = (Arc::clone(&app.engine), principal.tenant.clone());
         let status = app.store.read(move |tx| workflows::status(&engine, tx, &owner, &id));
-        Ok(json!(status.await?.without_steps()))
+        Ok(status.await?.without_steps())
     })
     .await
 }
 
-pub(super) async fn cancel(State(app): State<Arc<App>>, principal: Principal, Json(body): Json<Ids>) -> Answer {
+pub(super) async fn cancel(
+    State(app): State<Arc<App>>,
+    principal: Principal,
+    warnings: Warnings,
+    Json(body): Json<Ids>,
+) -> Many<Value> {
+    reject_ignored_limits(&warnings, &["dry_run", "status_filter"])?;
     check("workflow_ids", body.workflow_ids.len())?;
     let reason = super::workflows::reason(body.reason)?;
     each(body.workflow_ids, async |_, id| {
@@ -127,7 +163,22 @@ pub(super) struct Cleanup {
 }
 
 /// Deletes workflows that ended long ago.
-pub(super) async fn clean(State(app): State<Arc<App>>, principal: Principal, Json(body): Json<Cleanup>) -> Answer {
+pub(super) async fn clean(
+    State(app): State<Arc<App>>,
+    principal: Principal,
+    warnings: Warnings,
+    Json(body): Json<Cleanup>,
+) -> Answer {
+    let limits = [
+        "status_filter",
+        "statuses",
+        "dry_run",
+        "filter",
+        "definition",
+        "workflow_definition_id",
+        "workflow_ids",
+    ];
+    reject_ignored_limits(&warnings, &limits)?;
     if !(0.0..=36_600.0).contains(&body.older_than_days) {
         let issue = format!("{}; expected 0 to 36600", body.older_than_days);
         return Err(Refusal::invalid("older_than_days", issue).into());

@@ -11,10 +11,10 @@ mod workflows;
 use std::sync::Arc;
 
 use jobs::Clock;
-use requests::Store;
+use requests::{Refusal, Store};
 use serde_json::Value;
 use service::auth::Right;
-use service::http::{ApiError, Json, Routes, health};
+use service::http::{ApiError, Json, Routes, Warnings, health, nearest};
 use tokio::sync::watch;
 
 use crate::callbacks::Callbacks;
@@ -53,6 +53,19 @@ impl App {
 pub(crate) use self::many::MANY_MAX;
 
 type Answer = Result<Json<Value>, ApiError>;
+
+/// Rejects a request that tries to limit its effect in a way that would be ignored: by a misspelling of one of `limits`, by
+/// one of them in the query, or by one that only another route has. Call it after the body has been read.
+fn reject_ignored_limits(warnings: &Warnings, limits: &[&str]) -> Result<(), ApiError> {
+    warnings.parameters(&[]);
+    warnings.reject_misspelt(limits)?;
+    let ignored = warnings.unknown_paths();
+    let Some(name) = ignored.iter().find(|name| nearest(name, limits).is_some()) else {
+        return Ok(());
+    };
+    let issue = "this route does not take it here. Ignoring it would widen the request's effect, so nothing was done";
+    Err(Refusal::invalid(name, issue).into())
+}
 
 pub(crate) fn routes() -> Routes<Arc<App>> {
     let api = Routes::new()

@@ -7,13 +7,14 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method};
+use requests::chain::Chain;
 use requests::checks::hash_of;
 use serde::Deserialize;
 use serde_json::json;
 use service::auth::Principal;
-use service::http::{ApiError, Json};
+use service::http::{ApiError, Json, Warnings};
 
-use super::App;
+use super::{App, reject_ignored_limits};
 use crate::caller::DISTRIBUTOR;
 use crate::core::attempt::AttemptResult;
 use crate::sending::Sending;
@@ -37,22 +38,28 @@ fn all() -> Vec<String> {
 pub(super) async fn register(
     State(app): State<Arc<App>>,
     principal: Principal,
+    warnings: Warnings,
     Json(webhook): Json<Webhook>,
 ) -> Result<Response, ApiError> {
+    reject_ignored_limits(&warnings, &["events", "event_types", "filter"])?;
+    if webhook.events.is_empty() {
+        warnings.add("events is empty, so the URL receives no events; leave it out for all events of workflows");
+    }
     let name = format!("workflow-{}", &hash_of(&webhook.url)[..16]);
-    let destination = json!({
+    let destination = expr::Json::from(json!({
         "name": name,
         "protocol": "REST",
         "configuration": { "endpoint": webhook.url, "events": webhook.events },
-    });
+    }));
     let sent = Sending {
         owner: &principal.tenant,
         service: DISTRIBUTOR,
         method: Method::POST,
         path: "destinations/register",
-        parameters: Some(&destination.into()),
+        parameters: Some(&destination),
         timeout: TIMEOUT,
         key: &name,
+        chain: &Chain::default(),
         headers: HeaderMap::new(),
     };
     match app.services.send(sent).await {
@@ -60,7 +67,8 @@ pub(super) async fn register(
             let json = (CONTENT_TYPE, HeaderValue::from_static("application/json"));
             Ok((reply.status, [json], reply.body).into_response())
         }
-        Err(AttemptResult::Away { error, .. } | AttemptResult::Unclear(error) | AttemptResult::Refused(error)) => {
+        Err(AttemptResult::Unclear(error)) => Err(ApiError::outcome_unknown(format!("the distributor: {error}"))),
+        Err(AttemptResult::Away { error, .. }) => {
             Err(ApiError::unavailable(format!("the distributor: {error}")).retry_after_sec(1))
         }
         Err(other) => Err(ApiError::internal(format!("the distributor: {other:?}"))),

@@ -6,54 +6,90 @@ use axum::body::Bytes;
 use axum::extract::State;
 use http::{HeaderMap, StatusCode};
 use requests::Refusal;
-use requests::checks::{check_json, is_short, take_key};
-use serde::Deserialize;
-use serde_json::{Value, json};
-use service::auth::Principal;
-use service::http::{ApiError, Json, Path, Query};
+use requests::chain::Chain;
+use requests::checks::{is_short, take_key};
+use serde::{Deserialize, Serialize};
+use service::auth::{Principal, Right};
+use service::http::{ApiError, Json, Path, Query, Warnings, body_text, packed};
 use uuid::Uuid;
 
-use super::{Answer, App};
+use super::{Answer, App, reject_ignored_limits};
+use crate::chains;
 use crate::core::event::Event;
-use crate::starts::{INPUT_MAX, StartRequest};
+use crate::core::size::check_size;
+use crate::engine::missing;
+use crate::start_request::{NAMED_FIELDS, StartRequest};
+use crate::starts::INPUT_MAX;
 use crate::workflows::{self, DetailsResponse, Filter, StatusResponse};
 
 /// Longest reason, in characters.
 const REASON_MAX: usize = 1_000;
 
+/// The response to a start.
+#[derive(Debug, Serialize)]
+pub(super) struct Started {
+    workflow_id: String,
+    status: String,
+    warnings: Vec<String>,
+}
+
 /// Starts a workflow: the newest version of a definition, the named one, or the document in the body.
 pub(super) async fn start(
     State(app): State<Arc<App>>,
     principal: Principal,
+    warnings: Warnings,
     headers: HeaderMap,
-    Json(body): Json<Value>,
-) -> Result<(StatusCode, Json<Value>), ApiError> {
+    Json(body): Json<expr::Json>,
+) -> Result<(StatusCode, Json<Started>), ApiError> {
     app.need_room()?;
-    let mut key = None;
-    take_key(&headers, &mut key)?;
-    // Always use a key: a transaction that is retried after a lost commit reply must find the workflow that it created.
-    let key = key.unwrap_or_else(|| Uuid::now_v7().to_string());
-    let (status, answer) = begin(&app, &principal.tenant, body, key).await?;
-    Ok((status, Json(answer)))
+    reject_ignored_limits(&warnings, &["dry_run"])?;
+    let request = StartRequest::new(body, idempotency_key(&headers)?, Chain::from_headers(&headers)?)?;
+    let (status, started) = begin(&app, &principal.tenant, request, &warnings).await?;
+    Ok((status, Json(started)))
 }
 
-pub(super) async fn begin(app: &App, owner: &str, body: Value, key: String) -> Result<(StatusCode, Value), ApiError> {
-    let wanted = StartRequest::new(body, key)?;
+/// The request's key, or a new one: a transaction that is retried after a lost commit reply must find the workflow that it created.
+pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<String, Refusal> {
+    let mut key = None;
+    take_key(headers, &mut key)?;
+    Ok(key.unwrap_or_else(|| Uuid::now_v7().to_string()))
+}
+
+pub(super) async fn begin(
+    app: &App,
+    owner: &str,
+    request: StartRequest,
+    warnings: &Warnings,
+) -> Result<(StatusCode, Started), ApiError> {
+    for name in request.unknown_fields() {
+        warnings.unknown("", name, &NAMED_FIELDS);
+    }
     let (engine, configured) = (Arc::clone(&app.engine), Arc::clone(&app.configured));
     let (owner, now) = (owner.to_owned(), app.clock.now());
-    let started = app
+    let (receipt, about_document) = app
         .store
-        .write(move |tx| wanted.start(&engine, &configured, tx, &owner, now))
+        .write(move |tx| request.start(&engine, &configured, tx, &owner, now))
         .await?;
-    let status = match &started.state {
+    let status = match &receipt.state {
         Some(state) => {
             app.metrics.note(state, now);
             StatusCode::CREATED
         }
         None => StatusCode::OK,
     };
-    let answer = json!({ "workflow_id": started.id, "status": started.status, "warnings": started.warnings });
-    Ok((status, answer))
+    let started = Started {
+        workflow_id: receipt.id,
+        status: receipt.status,
+        warnings: about_document,
+    };
+    Ok((status, started))
+}
+
+impl Started {
+    pub(super) fn with_warnings(mut self, warnings: &Warnings) -> Self {
+        self.warnings.extend(warnings.texts());
+        self
+    }
 }
 
 pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal, Query(filter): Query<Filter>) -> Answer {
@@ -109,28 +145,56 @@ pub(super) async fn cancel(
     State(app): State<Arc<App>>,
     principal: Principal,
     Path(id): Path<String>,
+    warnings: Warnings,
+    headers: HeaderMap,
     body: Bytes,
 ) -> Answer {
     // A request without a body is fine.
     let body: Cancellation = if body.is_empty() {
         Cancellation::default()
     } else {
-        serde_json::from_slice(&body).map_err(|error| Refusal::invalid("body", error.to_string()))?
+        let text = body_text(packed(&headers), &body, 0)?;
+        let text = str::from_utf8(&text).map_err(|error| Refusal::invalid("body", error.to_string()))?;
+        let parsed = warnings.from_str("", text);
+        parsed.map_err(|error| Refusal::invalid("body", error.to_string()))?
     };
+    reject_ignored_limits(&warnings, &["dry_run"])?;
     let reason = reason(body.reason)?;
     change(&app, principal, id, None, move |_| Event::Cancelled(reason.clone())).await
 }
 
-pub(super) async fn retry(State(app): State<Arc<App>>, principal: Principal, Path(id): Path<String>) -> Answer {
-    change(&app, principal, id, None, |_| Event::Retried(None)).await
+pub(super) async fn retry(
+    State(app): State<Arc<App>>,
+    principal: Principal,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Answer {
+    run_again(&app, principal, id, None, Chain::from_headers(&headers)?).await
 }
 
 pub(super) async fn retry_step(
     State(app): State<Arc<App>>,
     principal: Principal,
     Path((id, step)): Path<(String, String)>,
+    headers: HeaderMap,
 ) -> Answer {
-    change(&app, principal, id, Some(step), |step| Event::Retried(Some(step))).await
+    run_again(&app, principal, id, Some(step), Chain::from_headers(&headers)?).await
+}
+
+/// Retries a workflow or one of its steps, as the next link of `cause`.
+async fn run_again(app: &App, principal: Principal, id: String, step: Option<String>, cause: Chain) -> Answer {
+    let (engine, now) = (Arc::clone(&app.engine), app.clock.now());
+    let (answer, state) = app
+        .store
+        .write(move |tx| {
+            let (owner, step) = (&principal.tenant, step.as_deref());
+            chains::relink(&engine, tx, owner, &id, &cause, now)?;
+            let event = |number| Event::Retried(step.map(|_| number));
+            workflows::change(&engine, tx, owner, &id, step, event, now)
+        })
+        .await?;
+    app.metrics.note(&state, now);
+    Ok(Json(answer))
 }
 
 pub(super) async fn skip_step(
@@ -146,7 +210,7 @@ pub(super) async fn skip_step(
 pub(super) struct Decision {
     decision: String,
     #[serde(default)]
-    data: Value,
+    data: expr::Json,
 }
 
 pub(super) async fn decide(
@@ -157,17 +221,22 @@ pub(super) async fn decide(
 ) -> Answer {
     let (engine, owner) = (Arc::clone(&app.engine), principal.tenant.clone());
     let (workflow, name) = (id.clone(), step.clone());
-    let right = app
-        .store
-        .read(move |tx| workflows::decider(&engine, tx, &owner, &workflow, &name));
+    let is_customer = principal.is_customer();
+    let right = app.store.read(move |tx| {
+        match workflows::decider(&engine, tx, &owner, &workflow, &name) {
+            // The staff makes all workflows. A customer learns nothing about them but the tasks that are meant for customers.
+            Ok(Right::Operate | Right::Admin) | Err(Refusal::NotFound(_)) if is_customer => Err(missing(&workflow)),
+            found => found,
+        }
+    });
     principal.need(right.await?)?;
-    check_json("data", &body.data, INPUT_MAX)?;
+    check_size("data", &body.data, INPUT_MAX)?;
     let by = principal.name.clone();
     change(&app, principal, id, Some(step), move |step| Event::Decided {
         step,
         option: body.decision.clone(),
         by: by.clone(),
-        data: (&body.data).into(),
+        data: body.data.clone(),
     })
     .await
 }

@@ -14,7 +14,7 @@ pub(super) fn document() -> Document {
         title: "DroneDispatch workflows",
         version: env!("CARGO_PKG_VERSION"),
         summary: "Calls services in order, waits, asks people, and undoes what was done when a later step fails.",
-        description: "Bodies are JSON. Unknown fields are ignored, and times are RFC 3339.",
+        description: "Bodies are JSON. Unknown fields and parameters are named in `warnings`, and times are RFC 3339.",
         tags: &[
             ("workflows", "Starting, watching and changing them"),
             ("definitions", "Documents in versions"),

@@ -49,6 +49,40 @@ impl Workflows {
         self.running.take().unwrap().kill().await;
     }
 
+    /// Registers the service under its own name, as the default settings do.
+    pub(crate) async fn register_itself(&self) {
+        let own = json!({ "url": self.url() });
+        assert_eq!(self.call(Method::PUT, "/services/workflow", own).await.0, 200);
+    }
+
+    /// Stores a definition.
+    pub(crate) async fn define(&self, document: Value) {
+        let (status, answer) = self.call(Method::POST, "/workflow-definitions", document).await;
+        assert_eq!(status, 201, "{answer}");
+    }
+
+    /// Sends and returns text, which keeps the digits of numbers.
+    pub(crate) async fn call_with_text(&self, method: Method, path: &str, body: &str) -> String {
+        let request = self.client.request(method, self.url() + path).body(body.to_owned());
+        let answer = request.send().await.unwrap();
+        let (status, text) = (answer.status(), answer.text().await.unwrap());
+        assert!(status.is_success(), "{status}: {text}");
+        text
+    }
+
+    /// The number of jobs that wait or run.
+    pub(crate) fn open_jobs(&self) -> i64 {
+        let db = rusqlite::Connection::open(self.dir.path().join("workflow.db")).unwrap();
+        let count = "SELECT count(*) FROM jobs WHERE state <> 'dead'";
+        db.query_row(count, [], |row| row.get(0)).unwrap()
+    }
+
+    /// Changes the database of a service that does not run.
+    pub(crate) fn damage(&self, statement: &str) {
+        let db = rusqlite::Connection::open(self.dir.path().join("workflow.db")).unwrap();
+        db.execute_batch(statement).unwrap();
+    }
+
     /// Its API, for others.
     pub(crate) fn url(&self) -> String {
         format!("{}/api/v1", self.running.as_ref().unwrap().url)

@@ -20,6 +20,8 @@ pub(crate) struct Request {
     pub(crate) target: String,
     pub(crate) key: String,
     pub(crate) body: Value,
+    /// The body as it was sent.
+    pub(crate) text: String,
     /// Where it may tell the result later.
     pub(crate) callback: Option<String>,
 }
@@ -31,7 +33,9 @@ pub(crate) enum Answer {
     Status(u16),
     /// Does it, and answers this.
     Done(Value),
-    /// The same after a while.
+    /// Answers 200 with this content type and body.
+    Bytes(&'static str, Vec<u8>),
+    /// Does it, and answers this after a while.
     Slowly(Duration, Value),
 }
 
@@ -110,6 +114,7 @@ async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: Head
             target: uri.to_string(),
             key: key.clone(),
             body: serde_json::from_str(&text).unwrap_or_default(),
+            text,
             callback: headers
                 .get("workflow-callback")
                 .map(|url| url.to_str().unwrap().to_owned()),
@@ -130,6 +135,7 @@ async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: Head
     let write = |answer: Option<Value>| drop(shop.books.lock().unwrap().done.insert(key.clone(), answer));
     match answer {
         Answer::Status(status) => StatusCode::from_u16(status).unwrap().into_response(),
+        Answer::Bytes(kind, body) => ([("content-type", kind)], body).into_response(),
         Answer::Done(result) => {
             write(Some(result.clone()));
             axum::Json(result).into_response()

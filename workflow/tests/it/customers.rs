@@ -1,0 +1,67 @@
+//! What a customer's key can do in a closed installation.
+
+use access::{ADMIN, CUSTOMER, Secret, new_secret};
+use reqwest::Method;
+use serde_json::{Value, json};
+use service::Shutdown;
+use service::settings::try_parse_from;
+use tokio::net::TcpListener;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_customer_decides_its_own_tasks_and_learns_nothing_else() {
+    let (dir, secret) = (tempfile::tempdir().unwrap(), new_secret());
+    let listen = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
+    // Derived keys are checked without the KV, so this one never has to respond.
+    let (listener, kv) = (listen().await, listen().await);
+    let api = format!("http://{}/api/v1", listener.local_addr().unwrap());
+    let config = try_parse_from([
+        "workflow".to_owned(),
+        "--secure".to_owned(),
+        format!("--secret={secret}"),
+        format!("--kv-url=http://{}", kv.local_addr().unwrap()),
+        format!("--db-file={}", dir.path().join("workflow.db").display()),
+    ]);
+    tokio::spawn(workflow::run(config.unwrap(), listener, Shutdown::new()));
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
+    let call = async |(name, tenant): (&str, &str), method: Method, path: &str, body: Value| {
+        let request = client.request(method, format!("{api}{path}")).json(&body);
+        let response = request
+            .bearer_auth(Secret::new(&secret).key(name, tenant))
+            .send()
+            .await
+            .unwrap();
+        (response.status().as_u16(), response.json::<Value>().await.unwrap())
+    };
+    let (admin, customer) = ((ADMIN, "default"), (CUSTOMER, "default"));
+    let document = json!({ "name": "ask", "steps": [
+        { "id": "staff", "type": "human_task" },
+        { "id": "pause", "type": "wait", "for": "1h" },
+        { "id": "sign", "type": "human_task", "role": "customer" },
+    ] });
+    let (_, started) = call(admin, Method::POST, "/workflows", document.clone()).await;
+    let id = started["workflow_id"].as_str().unwrap();
+    let decide = async |key, step: &str| {
+        let path = format!("/workflows/{id}/steps/{step}/decide");
+        let (status, answer) = call(key, Method::POST, &path, json!({ "decision": "approve" })).await;
+        (status, answer["detail"].clone())
+    };
+
+    let for_a_stranger = decide((CUSTOMER, "other"), "sign").await;
+    assert_eq!(for_a_stranger.0, 404);
+    for step in ["staff", "pause", "no_such_step"] {
+        assert_eq!(decide(customer, step).await, for_a_stranger, "{step}");
+    }
+    for (method, path) in [
+        (Method::GET, "/workflows"),
+        (Method::GET, &format!("/workflows/{id}")),
+        (Method::POST, &format!("/workflows/{id}/cancel")),
+        (Method::POST, "/workflows"),
+        (Method::POST, "/events"),
+        (Method::POST, "/workflows/webhooks"),
+        (Method::PUT, "/services/internal"),
+    ] {
+        assert_eq!(call(customer, method, path, document.clone()).await.0, 403, "{path}");
+    }
+    assert_eq!(decide(customer, "sign").await.0, 200);
+    assert_eq!(decide(admin, "staff").await.0, 200);
+}

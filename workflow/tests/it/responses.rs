@@ -1,0 +1,119 @@
+//! What services return reaches the next step unchanged, and one call's failure stays its own.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use service::testing::eventually;
+
+use super::program::Workflows;
+use super::shop::{Answer, Shop};
+
+const EXACT: &str = r#"{"id":12345678901234567890123,"name":"Müller","price":1.10}"#;
+
+fn id_in(started: &str) -> String {
+    let started: Value = serde_json::from_str(started).unwrap();
+    started["workflow_id"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_keep_their_digits_on_every_way_in() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    workflows.register_itself().await;
+    let utf16 = format!("\u{FEFF}{EXACT}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    shop.answer("read", [Answer::Bytes("application/json", utf16)]);
+    shop.answer("print", [Answer::Status(202)]);
+    let steps = json!([
+        { "id": "read", "service": "shop", "action": "read" },
+        { "id": "print", "service": "shop", "action": "print", "callback": true },
+        { "id": "paid", "type": "event_wait", "event": "paid", "key": "${input.id}" },
+        { "id": "ask", "type": "human_task" },
+        { "id": "use", "service": "shop", "action": "use", "depends_on": ["read", "print", "paid", "ask"], "parameters": [
+            "${input}", "${steps.read.result}", "${steps.print.result}", "${steps.paid.result}", "${steps.ask.result.data}"] },
+    ]);
+    let post = async |path: &str, body: String| workflows.call_with_text(Method::POST, path, &body).await;
+    let id = id_in(
+        &post(
+            "/workflows",
+            format!(r#"{{"name":"exact","steps":{steps},"input":{EXACT}}}"#),
+        )
+        .await,
+    );
+    post("/events", format!(r#"{{"event":"paid","data":{EXACT}}}"#)).await;
+    post(
+        &format!("/workflows/{id}/steps/ask/decide"),
+        format!(r#"{{"decision":"approve","data":{EXACT}}}"#),
+    )
+    .await;
+    let callback = eventually("it was called", async || shop.requests("print").pop()?.callback).await;
+    let path = callback.strip_prefix(&workflows.url()).unwrap();
+    post(path, format!(r#"{{"status":"completed","result":{EXACT}}}"#)).await;
+    workflows.wait(&id, "completed").await;
+    assert_eq!(shop.requests("use")[0].text, format!("[{}]", [EXACT; 5].join(",")));
+    let shown = workflows
+        .call_with_text(Method::GET, &format!("/workflows/{id}?unknown"), "")
+        .await;
+    assert_eq!(shown.matches(EXACT).count(), 5, "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn broken_json_is_named_at_its_step() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    shop.answer("read", [Answer::Bytes("application/json", br#"{"score":NaN}"#.into())]);
+    let id = workflows
+        .begin(json!([{ "id": "a", "service": "shop", "action": "read" }]), Value::Null)
+        .await;
+    let status = workflows.wait(&id, "completed").await;
+    assert!(
+        status["steps"]["a"]["warnings"].to_string().contains("not valid JSON"),
+        "{status}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failing_calls_do_not_hold_up_their_service() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    shop.answer("broken", vec![Answer::Status(500); 10_000]);
+    let retry = json!({ "max_attempts": 100, "backoff": "fixed" });
+    let broken = json!([{ "id": "a", "service": "shop", "action": "broken", "retry": retry }]);
+    for _ in 0..8 {
+        workflows.begin(broken.clone(), Value::Null).await;
+    }
+    // A paused lane lets one call through in a minute.
+    eventually("all were retried", async || {
+        (shop.requests("broken").len() >= 24).then_some(())
+    })
+    .await;
+    let good = workflows
+        .begin(json!([{ "id": "a", "service": "shop", "action": "good" }]), Value::Null)
+        .await;
+    workflows.wait(&good, "completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_result_that_cannot_be_recorded_fails_its_step() {
+    let shop = Shop::start().await;
+    let mut workflows = Workflows::start(&shop).await;
+    workflows.kill().await;
+    workflows.damage(
+        "CREATE TRIGGER poison BEFORE UPDATE ON workflows WHEN new.state LIKE '%poisonous%'
+         BEGIN SELECT abs(-9223372036854775807 - 1); END",
+    );
+    workflows.start_again().await;
+    shop.answer("bad", [Answer::Done(json!("poisonous"))]);
+    let id = workflows
+        .begin(json!([{ "id": "a", "service": "shop", "action": "bad" }]), Value::Null)
+        .await;
+    let status = workflows.wait(&id, "failed").await;
+    assert!(
+        status["steps"]["a"]["error"]
+            .as_str()
+            .unwrap()
+            .contains("could not be stored"),
+        "{status}"
+    );
+}
