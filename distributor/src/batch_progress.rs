@@ -5,8 +5,10 @@ use requests::Refusal;
 use requests::checks::show_time;
 use serde_json::{Value, json};
 
+use crate::creator::Creator;
 use crate::distribution::{self, NewDistribution, sealed_callback};
 use crate::status;
+use crate::stored_chain;
 use crate::vault::Vault;
 
 /// The batch to which a distribution belongs.
@@ -23,7 +25,7 @@ pub(crate) fn advance(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i6
     let batch = tx.query(
         "UPDATE distribution_batches SET id = id
          WHERE id = $1 AND callback_told = 0 AND (is_sequential = 1 OR fails_fast = 1 OR callback_url IS NOT NULL)
-         RETURNING owner, is_sequential, fails_fast, callback_url",
+         RETURNING owner, is_sequential, fails_fast, callback_url, creator, chain",
         &[id.into()],
     )?;
     let Some(batch) = batch.first() else { return Ok(()) };
@@ -48,11 +50,14 @@ pub(crate) fn advance(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i6
     if let Some(url) = batch.get::<Option<String>>(3)? {
         let owner: String = batch.get(0)?;
         let status = status(tx, &owner, id)?.to_string();
+        let (creator, chain) = (Creator::read(batch, 4)?, stored_chain::read(batch, 5)?);
         let told = NewDistribution {
             callback_of: Some(id),
+            creator,
+            chain: Some(&chain),
             ..NewDistribution::new(&owner, "batch.completed", &status, now)
         };
-        told.store(tx, &[sealed_callback(vault, &url)?], now)?;
+        told.store(tx, &[sealed_callback(vault, &url, creator)?], now)?;
     }
     Ok(())
 }

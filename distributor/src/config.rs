@@ -3,11 +3,12 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use clap::Parser;
+use clap::{ArgAction, Parser};
 use ipnet::IpNet;
+use outbound::Rules;
 use service::door::DoorArgs;
 use service::program::Program;
-use service::settings::{CommonArgs, SettingError, positive};
+use service::settings::{CommonArgs, SettingError, positive, switch};
 
 /// Port of the distributor unless `LISTEN` says otherwise.
 const DEFAULT_PORT: u16 = 8300;
@@ -36,7 +37,7 @@ pub struct Config {
     #[arg(long, env = "KEEP_MAX_GB", default_value_t = 10.0, value_name = "GB", value_parser = positive)]
     pub keep_max_gb: f64,
 
-    /// File with the key that stored secrets are encrypted with; created if it is missing. Several distributors need the same one
+    /// File with the key that stored secrets are encrypted with; created if it is missing and the database holds no secrets. Several distributors need the same one
     #[arg(
         long,
         env = "SECRETS_KEY_FILE",
@@ -45,11 +46,11 @@ pub struct Config {
     )]
     pub secrets_key_file: PathBuf,
 
-    /// PEM file with more certificate authorities to trust, for receivers and for the PostgreSQL server
+    /// PEM file with more certificate authorities to trust, for receivers, the mail server and the PostgreSQL server
     #[arg(long, env = "CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
 
-    /// The mail server for destinations with the protocol EMAIL: smtps://user:password@host, or smtp://host?tls=required. Without it no e-mail is sent
+    /// The mail server for destinations with the protocol EMAIL: smtps://user:password@host, or smtp://user:password@host:587 with STARTTLS (?tls=none turns it off). Without it no e-mail is sent
     #[arg(long, env = "SMTP_URL", value_name = "URL", hide_env_values = true)]
     pub smtp_url: Option<String>,
 
@@ -70,13 +71,26 @@ pub struct Config {
     #[arg(long, env = "SLO_FILE", value_name = "FILE")]
     pub slo_file: Option<PathBuf>,
 
-    /// Internal networks that receivers may be in, also without TLS, such as 10.1.0.0/16; separated by commas
+    /// Internal networks that all receivers may be in, customers' too, also without TLS, such as 10.1.0.0/16; separated by commas
     #[arg(long, env = "ALLOW_NETS", value_delimiter = ',', value_name = "NETWORKS")]
     pub allow_nets: Vec<IpNet>,
 
-    /// Internal receivers that may be reached whatever their address, host:port; separated by commas
+    /// Internal receivers that everybody may use, whatever their address, host:port; separated by commas
     #[arg(long, env = "ALLOW_HOSTS", value_delimiter = ',', value_name = "SERVERS")]
     pub allow_hosts: Vec<String>,
+
+    /// Like ALLOW_NETS, but not for what customers registered
+    #[arg(long, env = "STAFF_NETS", value_delimiter = ',', value_name = "NETWORKS")]
+    pub staff_nets: Vec<IpNet>,
+
+    /// Like ALLOW_HOSTS, but not for what customers registered
+    #[arg(long, env = "STAFF_HOSTS", value_delimiter = ',', value_name = "SERVERS")]
+    pub staff_hosts: Vec<String>,
+
+    /// Only accept `dronedispatch restore`, and do nothing else (1 or 0)
+    #[arg(long, env = "FOR_RESTORE", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true,
+        action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
+    pub for_restore: bool,
 
     /// Who is let in.
     #[command(flatten)]
@@ -85,6 +99,34 @@ pub struct Config {
     /// Settings every program has.
     #[command(flatten)]
     pub common: CommonArgs,
+}
+
+impl Config {
+    /// The internal addresses that a customer's receivers may have.
+    pub(crate) fn customer_rules(&self) -> Rules {
+        Rules {
+            allow_nets: self.allow_nets.clone(),
+            allow_hosts: self.allow_hosts.clone(),
+        }
+    }
+
+    /// The internal addresses that all other receivers may have.
+    pub(crate) fn staff_rules(&self) -> Rules {
+        Rules {
+            allow_nets: [&self.allow_nets[..], &self.staff_nets].concat(),
+            allow_hosts: [&self.allow_hosts[..], &self.staff_hosts].concat(),
+        }
+    }
+
+    /// The allowed servers that no URL can match, because they are not `host:port`.
+    pub(crate) fn ineffective_hosts(&self) -> impl Iterator<Item = &String> {
+        let is_server = |text: &str| {
+            let parts = text.rsplit_once(':');
+            parts.is_some_and(|(host, port)| url::Host::parse(host).is_ok() && port.parse::<u16>().is_ok())
+        };
+        let all = self.allow_hosts.iter().chain(&self.staff_hosts);
+        all.filter(move |text| !is_server(text))
+    }
 }
 
 impl Program for Config {
@@ -128,5 +170,32 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(error.contains("ALLOW_NETS") && error.contains("localhost"), "{error}");
+    }
+
+    #[test]
+    fn allowed_hosts_that_cannot_match_are_named() {
+        let hosts = "--allow-hosts=shop:80,[::1]:81,shop, erp:80,http://erp:80";
+        let config: Config = try_parse_from(["distributor", hosts]).unwrap();
+        let ineffective: Vec<&String> = config.ineffective_hosts().collect();
+        assert_eq!(ineffective, ["shop", " erp:80", "http://erp:80"]);
+    }
+
+    #[test]
+    fn customers_get_only_what_the_operator_allows_everybody() {
+        let flags = [
+            "distributor",
+            "--allow-nets=10.1.0.0/16",
+            "--staff-nets=127.0.0.0/8",
+            "--staff-hosts=workflow:8400",
+        ];
+        let config: Config = try_parse_from(flags).unwrap();
+        let (customer, staff) = (config.customer_rules(), config.staff_rules());
+        assert_eq!(
+            (customer.allow_nets, customer.allow_hosts.len()),
+            (config.allow_nets, 0)
+        );
+        assert_eq!((staff.allow_nets.len(), staff.allow_hosts), (2, config.staff_hosts));
+        let error = try_parse_from::<Config>(["distributor", "--staff-nets=here"]).unwrap_err();
+        assert!(error.to_string().contains("STAFF_NETS"), "{error}");
     }
 }

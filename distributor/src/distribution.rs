@@ -14,9 +14,9 @@ use uuid::Uuid;
 
 use crate::audit;
 use crate::batch_progress::{self, Place};
-use crate::channels::{Configuration, Protocol};
+use crate::channels::Configuration;
 use crate::creator::Creator;
-use crate::destination::{DestinationStatus, server_of};
+use crate::destination::DestinationStatus;
 use crate::reporting;
 use crate::status;
 use crate::stored_chain;
@@ -78,7 +78,7 @@ pub(crate) struct Receiver {
     pub(crate) name: String,
     /// The sealed configuration if it is not registered.
     pub(crate) target: Option<String>,
-    /// The queue lane of its deliveries: the destination's id, the server or the protocol.
+    /// The queue lane of its deliveries: the destination's id, or one for its address.
     pub(crate) lane: String,
     /// Who chose its address.
     pub(crate) creator: Creator,
@@ -139,11 +139,6 @@ impl From<PriorityName> for Priority {
 
 /// A receiver that is not registered.
 pub(crate) fn unregistered(vault: &Vault, name: &str, configuration: &Configuration) -> Result<Receiver, Refusal> {
-    let lane = match configuration.protocol {
-        // All these messages go through one server, the operator's.
-        Protocol::Email | Protocol::Amqp => configuration.protocol.name().to_owned(),
-        _ => server_of(&configuration.endpoint),
-    };
     Ok(Receiver {
         destination_id: None,
         name: name.to_owned(),
@@ -152,7 +147,7 @@ pub(crate) fn unregistered(vault: &Vault, name: &str, configuration: &Configurat
                 .seal(&text(configuration))
                 .map_err(|error| Refusal::failed(&error))?,
         ),
-        lane,
+        lane: configuration.lane(),
         creator: Creator::Staff,
     })
 }
@@ -230,7 +225,7 @@ impl<'a> NewDistribution<'a> {
                     receiver.creator.into(),
                 ],
             )?;
-            // A failure pauses its lane, and must not hold up other tenants who use the same server.
+            // An outage pauses its lane, and must not hold up other tenants who use the same address.
             let lane = match receiver.destination_id {
                 Some(_) => receiver.lane.clone(),
                 None => format!("{} {}", self.owner, receiver.lane),
@@ -278,6 +273,8 @@ struct Completion {
     subscription_id: Option<String>,
     batch_id: Option<String>,
     is_completed: bool,
+    creator: Creator,
+    chain: Chain,
 }
 
 impl Completion {
@@ -288,9 +285,11 @@ impl Completion {
             let told = NewDistribution {
                 tenant_id: &self.tenant_id,
                 callback_of: Some(&self.id),
+                creator: self.creator,
+                chain: Some(&self.chain),
                 ..NewDistribution::new(&self.owner, "distribution.completed", &status, now)
             };
-            told.store(tx, &[sealed_callback(vault, callback)?], now)?;
+            told.store(tx, &[sealed_callback(vault, callback, self.creator)?], now)?;
         }
         match &self.subscription_id {
             Some(subscription) if self.is_completed => {
@@ -302,9 +301,10 @@ impl Completion {
 }
 
 /// The receiver for a sealed callback URL.
-pub(crate) fn sealed_callback(vault: &Vault, url: &str) -> Result<Receiver, Refusal> {
+pub(crate) fn sealed_callback(vault: &Vault, url: &str, creator: Creator) -> Result<Receiver, Refusal> {
     let url = vault.open_text(url).map_err(DbError::from)?;
-    unregistered(vault, "callback", &Configuration::post(url))
+    let receiver = unregistered(vault, "callback", &Configuration::post(url))?;
+    Ok(Receiver { creator, ..receiver })
 }
 
 /// Computes the status of a distribution from those of its deliveries.
@@ -339,7 +339,7 @@ fn compute_status(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<Option
     let completed_at = (open == 0).then_some(now);
     let rows = tx.query(
         "UPDATE distribution_jobs SET status = $2, completed_at = $3 WHERE id = $1
-         RETURNING callback_told, owner, tenant_id, callback_url, subscription_id, batch_id",
+         RETURNING callback_told, owner, tenant_id, callback_url, subscription_id, batch_id, creator, chain",
         &[id.into(), status.into(), completed_at.into()],
     )?;
     let Some(row) = rows.first() else { return Ok(None) };
@@ -354,6 +354,8 @@ fn compute_status(tx: &mut dyn Transaction, id: &str, now: i64) -> Result<Option
         subscription_id: row.get(4)?,
         batch_id: row.get(5)?,
         is_completed: status == "completed",
+        creator: Creator::read(row, 6)?,
+        chain: stored_chain::read(row, 7)?,
     };
     if ended.callback_url.is_none() && ended.subscription_id.is_none() && ended.batch_id.is_none() {
         // There is no callback, subscription or batch to notify.

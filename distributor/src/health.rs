@@ -136,3 +136,18 @@ pub(crate) fn record(
     }
     Ok(settled)
 }
+
+/// Ends a check that crashes the process or cannot be recorded. The health is unknown until the destination is updated.
+pub(crate) fn abandon(tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+    tracing::error!(
+        destination = job.body,
+        reason,
+        "health checks end until the destination is updated"
+    );
+    tx.execute(
+        "UPDATE destinations SET is_healthy = NULL WHERE id = $1",
+        &[(&job.body).into()],
+    )?;
+    let error = reason.to_owned();
+    settle(tx, job, &Outcome::Dead { error }, now)
+}

@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use access::{Access, KeySource};
 use anyhow::Context;
-use jobs::{Clock, Database, DbError, Figures, Worker};
+use jobs::{Clock, Database, Figures, Worker};
+use outbound::Outbound;
 use outbound::tls::client_config;
-use outbound::{Outbound, Rules};
 use requests::{Store, with_own_errors};
 use service::http::{Server, serve_router};
 use service::metrics::Metrics;
 use service::program::Program;
 use service::{Running, Shutdown, Tasks};
 use slo::Spec;
+use snapshot::{Service, Snapshots};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, watch};
 
@@ -36,6 +37,8 @@ const BODY_MAX_BYTES: usize = PAYLOAD_MAX + 64 * 1024;
 const JOBS_MAX_SILENCE: Duration = Duration::from_mins(2);
 /// For loops that the distributor can work without. `/ready` still shows their failures.
 const NEVER: Duration = Duration::MAX;
+/// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.
+const SELF_FILLED_TABLES: &[&str] = &["stream_head", "streams"];
 
 /// Serves until `shutdown`.
 ///
@@ -50,36 +53,23 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let kv = access
         .kv(&config.kv_url, kv_client::Options::default())
         .context("KV_URL (--kv-url)")?;
-    let vault = Vault::open(&config.secrets_key_file)
-        .with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
-    let vault = Arc::new(vault);
-    let rules = Rules {
-        allow_nets: config.allow_nets,
-        allow_hosts: config.allow_hosts,
-    };
-    let mail = config
-        .smtp_url
-        .as_deref()
-        .map(|url| Mailer::new(url, &config.mail_from));
-    let broker = config
-        .amqp_url
-        .as_deref()
-        .map(|url| Broker::new(url, &config.door.security, &shutdown));
-    let channels = Channels {
-        http: Outbound::new(rules, config.ca_file.as_deref()).context("CA_FILE (--ca-file)")?,
-        mail: mail.transpose()?,
-        broker: broker.transpose()?,
-    };
-    let db = match &config.database_url {
-        Some(url) => Database::postgres(url, Config::NAME, TABLES, client_config(config.ca_file.as_deref())?).await?,
-        None => Database::sqlite(&config.db_file, TABLES).await?,
-    };
-    check_key(&db, Arc::clone(&vault))
+    let db = open_database(&config).await?;
+    let snapshots = Snapshots::new(Service::Distributor, db.clone(), TABLES, SELF_FILLED_TABLES);
+    // This comes before the key is read, so that no new key is created for a database that is about to be restored.
+    if config.for_restore || snapshots.is_half_restored().await? {
+        snapshots.serve_restore(listener, &access, shutdown).await;
+        db.close().await;
+        return Ok(());
+    }
+    let channels = channels(&config, &shutdown)?;
+    let vault = Vault::for_database(&config.secrets_key_file, &db)
         .await
         .with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
+    let vault = Arc::new(vault);
     let metrics = Metrics::new(Config::NAME);
     let tasks = Tasks::new(shutdown.clone());
     access.start(&tasks);
+    db.watch(&tasks);
     let clock = Clock::system();
     let wake = Arc::new(Notify::new());
     // The setting is positive, and no file is larger than the value at which the cast saturates.
@@ -132,7 +122,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     tasks.spawn("streams", NEVER, |beat, shutdown| numbering.run(beat, shutdown));
 
     let app = Arc::new(App {
-        store: Store { db, wake },
+        store: Store { db: db.clone(), wake },
         vault,
         channels,
         reports,
@@ -142,11 +132,42 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         room,
         tasks: tasks.clone(),
     });
-    let routes = api::routes(metrics.clone()).with_state(app);
+    let routes = api::routes(metrics.clone()).with_state(app).merge(snapshots.routes());
     let router = Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(routes);
     serve_router(listener, with_own_errors(router), access.limits(), shutdown).await;
     tasks.stop().await;
+    db.close().await;
     Ok(())
+}
+
+async fn open_database(config: &Config) -> anyhow::Result<Database> {
+    Ok(match &config.database_url {
+        Some(url) => Database::postgres(url, Config::NAME, TABLES, client_config(config.ca_file.as_deref())?).await?,
+        None => {
+            service::auth::keep_closed(&config.door.security, &config.db_file)?;
+            Database::sqlite(&config.db_file, TABLES).await?
+        }
+    })
+}
+
+/// The clients for outgoing messages.
+fn channels(config: &Config, shutdown: &Shutdown) -> anyhow::Result<Channels> {
+    for server in config.ineffective_hosts() {
+        tracing::warn!(
+            server,
+            "an entry of ALLOW_HOSTS or STAFF_HOSTS has no effect; expected host:port"
+        );
+    }
+    let ca_file = config.ca_file.as_deref();
+    let client = |rules| Outbound::new(rules, ca_file).context("CA_FILE (--ca-file)");
+    let mailer = |url| Mailer::new(url, &config.mail_from, ca_file);
+    let broker = |url| Broker::new(url, &config.door.security, shutdown);
+    Ok(Channels {
+        http: client(config.staff_rules())?,
+        customer_http: client(config.customer_rules())?,
+        mail: config.smtp_url.as_deref().map(mailer).transpose()?,
+        broker: config.amqp_url.as_deref().map(broker).transpose()?,
+    })
 }
 
 /// The objectives for orders.
@@ -154,20 +175,4 @@ fn objectives(file: Option<&Path>) -> anyhow::Result<Spec> {
     let Some(file) = file else { return Ok(Spec::default()) };
     let read = || anyhow::Ok(Spec::parse(&std::fs::read_to_string(file)?)?);
     read().with_context(|| format!("SLO_FILE {file:?}"))
-}
-
-/// Makes sure that the stored secrets can be read. Otherwise nothing could be sent.
-async fn check_key(db: &Database, vault: Arc<Vault>) -> anyhow::Result<()> {
-    let stored = db
-        .read::<_, DbError>(|tx| {
-            tx.query(
-                "SELECT secret FROM destinations UNION ALL SELECT body FROM report_subscriptions LIMIT 1",
-                &[],
-            )
-        })
-        .await?;
-    if let Some(row) = stored.first() {
-        vault.open_text(&row.get::<String>(0)?)?;
-    }
-    Ok(())
 }

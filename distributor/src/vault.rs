@@ -5,12 +5,16 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use jobs::DbError;
+use jobs::{Database, DbError, Transaction};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{SecureRandom, SystemRandom};
 
 /// Bytes of a key, and of a webhook's secret.
 const SECRET_BYTES: usize = 32;
+
+/// What an operator can do about a missing or wrong key.
+const REMEDY: &str = "copy the file from your backup, or from another distributor of this database. \
+                      If it is lost, start with an empty database and register the receivers again";
 
 /// The key, in memory.
 #[derive(Debug)]
@@ -30,7 +34,36 @@ impl From<WrongKey> for DbError {
     }
 }
 
+/// Why the key file does not fit the database.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum KeyError {
+    #[error("the file is missing, but the database holds secrets that only its key can read; {REMEDY}")]
+    Missing,
+    #[error("it has another key than the one that the database's secrets were stored with; {REMEDY}")]
+    Wrong,
+    #[error(transparent)]
+    File(#[from] io::Error),
+    #[error(transparent)]
+    Database(#[from] DbError),
+}
+
 impl Vault {
+    /// Reads the key of a database. Creates a key only if the database holds nothing that was sealed with an earlier one.
+    ///
+    /// # Errors
+    /// See [`KeyError`].
+    pub(crate) async fn for_database(path: &Path, db: &Database) -> Result<Self, KeyError> {
+        if !path.try_exists()? && db.read(|tx| any_sealed(tx, "jobs")).await?.is_some() {
+            return Err(KeyError::Missing);
+        }
+        let vault = Self::open(path)?;
+        // A failed delivery whose key was lost long ago is no reason not to start.
+        if let Some(sealed) = db.read(|tx| any_sealed(tx, "jobs WHERE state <> 'dead'")).await? {
+            vault.open_text(&sealed).map_err(|WrongKey| KeyError::Wrong)?;
+        }
+        Ok(vault)
+    }
+
     /// Reads the key file, and creates it if it is missing.
     ///
     /// # Errors
@@ -91,6 +124,23 @@ impl Vault {
             BASE64_STANDARD.encode(bytes)
         ))
     }
+}
+
+/// A sealed text of a destination, a subscription, or a delivery whose job is in `jobs`.
+fn any_sealed(tx: &mut dyn Transaction, jobs: &str) -> Result<Option<String>, DbError> {
+    for query in [
+        "SELECT secret FROM destinations LIMIT 1",
+        "SELECT body FROM report_subscriptions LIMIT 1",
+        &format!(
+            "SELECT target FROM distribution_deliveries
+             WHERE id IN (SELECT id FROM {jobs}) AND target IS NOT NULL ORDER BY id DESC LIMIT 1"
+        ),
+    ] {
+        if let Some(row) = tx.query(query, &[])?.first() {
+            return row.get(0).map(Some);
+        }
+    }
+    Ok(None)
 }
 
 /// Creates the file with a new key, unless another distributor has just done so.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use expr::Json;
 use requests::checks::show_time;
-use serde_json::{Map, Value, json};
 
-/// Builds the body. The JSON in `payload` is copied verbatim unless fields are renamed.
+/// Builds the body. The JSON in `payload` is copied verbatim unless fields are renamed. Numbers always keep their digits.
 ///
 /// # Errors
-/// Fields are to be renamed, and `Value` cannot represent the payload, such as a number of 400 digits.
+/// Fields are to be renamed, and `Json` cannot represent the payload, such as a text with a lone surrogate.
 pub(crate) fn body(
     data_type: &str,
     at_ms: i64,
@@ -17,11 +17,11 @@ pub(crate) fn body(
 ) -> serde_json::Result<String> {
     let at = show_time(at_ms);
     if renamed.is_empty() {
-        let data_type = Value::from(data_type);
+        let data_type = Json::from(data_type);
         return Ok(format!(r#"{{"type":{data_type},"timestamp":"{at}","data":{payload}}}"#));
     }
-    let payload: Value = serde_json::from_str(payload)?;
-    let mut body = json!({ "type": data_type, "timestamp": at, "data": payload });
+    let payload: Json = payload.parse()?;
+    let mut body = Json::object([("type", data_type.into()), ("timestamp", at.into()), ("data", payload)]);
     for (from, to) in renamed {
         if let Some(value) = take(&mut body, from) {
             put(&mut body, to, value);
@@ -31,28 +31,40 @@ pub(crate) fn body(
 }
 
 /// Removes the value at a path such as `data.total`.
-fn take(body: &mut Value, path: &str) -> Option<Value> {
+fn take(body: &mut Json, path: &str) -> Option<Json> {
     match path.split_once('.') {
-        Some((name, rest)) => take(body.get_mut(name)?, rest),
+        Some((name, rest)) => take(body.as_object_mut()?.get_mut(name)?, rest),
         None => body.as_object_mut()?.remove(path),
     }
 }
 
 /// Puts a value at a path, and creates the objects on the way.
-fn put(body: &mut Value, path: &str, value: Value) {
+fn put(body: &mut Json, path: &str, value: Json) {
     if !body.is_object() {
-        *body = Value::Object(Map::new());
+        *body = Json::Object(BTreeMap::new());
     }
     let Some(fields) = body.as_object_mut() else { return };
     match path.split_once('.') {
-        Some((name, rest)) => put(fields.entry(name).or_insert(Value::Null), rest, value),
+        Some((name, rest)) => put(fields.entry(name.to_owned()).or_default(), rest, value),
         None => drop(fields.insert(path.to_owned(), value)),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    #[test]
+    fn renaming_keeps_the_digits_of_numbers() {
+        let renamed = BTreeMap::from([("data.id".to_owned(), "id".to_owned())]);
+        let payload = r#"{"id":12345678901234567890123,"rest":[1.10,1e400]}"#;
+        assert_eq!(
+            body("t", 0, payload, &renamed).unwrap(),
+            r#"{"data":{"rest":[1.10,1e400]},"id":12345678901234567890123,"timestamp":"1970-01-01T00:00:00Z","type":"t"}"#
+        );
+    }
 
     #[test]
     fn fields_are_renamed_and_the_rest_stays() {

@@ -5,11 +5,11 @@ use std::time::Instant;
 use anyhow::Context;
 use bus::{Letter, PublishError, Rabbit};
 use http::StatusCode;
-use outbound::{Reply, SendError};
+use outbound::Reply;
 use service::Shutdown;
 use service::auth::SecurityArgs;
 
-use super::Message;
+use super::{Failure, Message};
 
 /// The broker. Clones share the connection.
 #[derive(Debug, Clone)]
@@ -26,9 +26,8 @@ impl Broker {
         Ok(Self(rabbit))
     }
 
-    /// Publishes a message. It is delivered once the broker has stored it in a queue. A failure counts as an outage, because the
-    /// receiver may still declare its queue.
-    pub(super) async fn send(&self, message: &Message) -> Result<Reply, SendError> {
+    /// Publishes a message. It is delivered once the broker has stored it in a queue.
+    pub(super) async fn send(&self, message: &Message) -> Result<Reply, Failure> {
         let (exchange, routing_key) = parts(&message.configuration.endpoint);
         let letter = Letter {
             exchange,
@@ -40,8 +39,10 @@ impl Broker {
         let begun = Instant::now();
         match self.0.post(&letter).await {
             Ok(()) => Ok(super::done(StatusCode::OK, "stored in a queue", begun.elapsed())),
-            Err(PublishError::NotConfirmed { reason, .. }) => Err(SendError::NoConnection(reason)),
-            Err(error) => Err(SendError::NoConnection(error.to_string())),
+            // The receiver may still declare its queue, or make room in it.
+            Err(PublishError::NotConfirmed { reason, .. }) => Err(Failure::Deferred(reason)),
+            Err(error @ PublishError::TooLarge { .. }) => Err(Failure::Permanent(error.to_string())),
+            Err(error @ PublishError::Unavailable(_)) => Err(Failure::Outage(error.to_string())),
         }
     }
 }

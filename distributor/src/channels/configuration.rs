@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use requests::checks::hash_of;
 use serde::{Deserialize, Serialize};
 
 /// How a receiver is reached.
@@ -82,6 +83,11 @@ impl Configuration {
             formats: Vec::new(),
             access: Access::default(),
         }
+    }
+
+    /// The queue lane of a receiver that is not registered: one for each address. Addresses may be secret, so it is a hash.
+    pub(crate) fn lane(&self) -> String {
+        format!("{} {}", self.protocol.name(), hash_of(&self.endpoint))
     }
 
     /// The headers that the user has chosen.

@@ -2,11 +2,14 @@
 //!
 //! - `rest`: signed requests; `mail`: e-mail; `amqp`: RabbitMQ; `s3` and `sftp`: files
 //! - `configuration`: which of them a receiver uses; `readable`: messages for people
+//! - `failure`: why a message was not sent; `response`: what is kept of a response
 
 mod amqp;
 mod configuration;
+mod failure;
 mod mail;
 mod readable;
+mod response;
 mod rest;
 mod s3;
 mod sftp;
@@ -14,11 +17,14 @@ mod sftp;
 use std::time::Duration;
 
 use http::{HeaderMap, StatusCode};
-use outbound::{Outbound, Reply, SendError};
+use outbound::{Outbound, Reply};
+use requests::chain::Chain;
 
 pub(crate) use self::amqp::Broker;
 pub(crate) use self::configuration::{Access, Configuration, Format, Protocol};
+pub(crate) use self::failure::Failure;
 pub(crate) use self::mail::Mailer;
+pub(crate) use self::response::{excerpt, storable};
 use crate::creator::Creator;
 
 /// How long a receiver may take.
@@ -36,6 +42,10 @@ pub(crate) struct Message {
     pub(crate) configuration: Configuration,
     /// The secrets that sign the message.
     pub(crate) secrets: Vec<String>,
+    /// Who chose the receiver's address.
+    pub(crate) creator: Creator,
+    /// What led to the message.
+    pub(crate) chain: Chain,
 }
 
 impl Message {
@@ -57,6 +67,8 @@ impl Message {
 #[derive(Debug, Clone)]
 pub(crate) struct Channels {
     pub(crate) http: Outbound,
+    /// For addresses that customers chose. It shares no connections with `http`, because addresses are checked when connecting.
+    pub(crate) customer_http: Outbound,
     /// None without `SMTP_URL`.
     pub(crate) mail: Option<Mailer>,
     /// None without `AMQP_URL`.
@@ -64,9 +76,20 @@ pub(crate) struct Channels {
 }
 
 impl Channels {
-    /// The clients for the receivers of this creator.
-    pub(crate) fn for_creator(&self, _creator: Creator) -> Self {
-        self.clone()
+    /// The same channels, limited to the addresses that this creator's receivers may have.
+    pub(crate) fn for_creator(&self, creator: Creator) -> Self {
+        Self {
+            http: self.http_for(creator).clone(),
+            ..self.clone()
+        }
+    }
+
+    fn http_for(&self, creator: Creator) -> &Outbound {
+        if creator.is_customer() {
+            &self.customer_http
+        } else {
+            &self.http
+        }
     }
 
     /// Checks the address and the login of a receiver without using them. Returns what is wrong.
@@ -93,12 +116,13 @@ impl Channels {
     /// Sends a message.
     ///
     /// # Errors
-    /// See [`SendError`].
-    pub(crate) async fn send(&self, message: &Message, now: i64) -> Result<Reply, SendError> {
-        let missing = |setting: &str| Err(SendError::NoConnection(format!("{setting} is missing")));
+    /// See [`Failure`].
+    pub(crate) async fn send(&self, message: &Message, now: i64) -> Result<Reply, Failure> {
+        let missing = |setting: &str| Err(Failure::Outage(format!("{setting} is missing")));
+        let http = self.http_for(message.creator);
         match message.configuration.protocol {
-            Protocol::Rest => rest::send(&self.http, message, message.body.clone(), now).await,
-            Protocol::Slack => rest::send(&self.http, message, readable::slack(&message.body), now).await,
+            Protocol::Rest => rest::send(http, message, now).await,
+            Protocol::Slack => rest::send_to_slack(http, message, now).await,
             Protocol::Email => match &self.mail {
                 Some(mail) => mail.send(message).await,
                 None => missing("SMTP_URL"),
@@ -107,8 +131,8 @@ impl Channels {
                 Some(broker) => broker.send(message).await,
                 None => missing("AMQP_URL"),
             },
-            Protocol::S3 => s3::send(&self.http, message).await,
-            Protocol::Sftp => sftp::send(&self.http, message).await,
+            Protocol::S3 => s3::send(http, message).await,
+            Protocol::Sftp => sftp::send(http, message).await,
         }
     }
 }

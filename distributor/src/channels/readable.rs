@@ -1,51 +1,82 @@
 //! Human-readable formats of a message, with one line per value.
 
 use csv::WriterBuilder;
-use serde_json::{Value, json};
+use expr::Json;
+use serde_json::json;
 
 /// Longest text of a message in Slack, in characters.
 const SLACK_MAX: usize = 10_000;
+/// The fields that the distributor adds to a payload. They come first.
+const ENVELOPE: [&str; 2] = ["type", "timestamp"];
 
 /// The path of a value in a message, and the value as text.
 type Line = (String, String);
 
 /// Flattens a webhook body into lines.
 fn lines(message: &str) -> Vec<Line> {
-    let mut lines = Vec::new();
-    let Ok(mut message) = serde_json::from_str::<Value>(message) else {
-        // `Value` cannot represent some JSON, such as a lone surrogate. Show the raw text then.
+    let Ok(Json::Object(mut fields)) = message.parse() else {
+        // `Json` cannot represent some JSON, such as a lone surrogate. Show the raw text then.
         return vec![("message".to_owned(), message.to_owned())];
     };
-    for name in ["type", "timestamp"] {
-        let value = message.get_mut(name).map(Value::take);
-        add(&mut lines, name, &value.unwrap_or_default());
+    let mut lines = Vec::new();
+    for name in ENVELOPE {
+        add(&mut lines, name.to_owned(), &fields.remove(name).unwrap_or_default());
     }
-    add(&mut lines, "", &message);
+    let envelope = lines.len();
+    for (name, value) in fields {
+        add(&mut lines, name, &value);
+    }
+    for (path, _) in &mut lines[envelope..] {
+        // The payload's fields are shown without their prefix, unless they could then pass for the envelope's.
+        if let Some(short) = path.strip_prefix("data.").filter(|short| !looks_like_envelope(short)) {
+            *path = short.to_owned();
+        }
+    }
     lines
 }
 
-fn add(lines: &mut Vec<Line>, path: &str, value: &Value) {
-    let inner = |name: &str| match path {
-        "" | "data" => name.to_owned(),
-        path => format!("{path}.{name}"),
-    };
+fn looks_like_envelope(path: &str) -> bool {
+    let name = path.split(':').next().unwrap_or_default().trim();
+    ENVELOPE.iter().any(|own| own.eq_ignore_ascii_case(name))
+}
+
+fn add(lines: &mut Vec<Line>, path: String, value: &Json) {
     match value {
-        Value::Object(fields) => fields.iter().for_each(|(name, value)| add(lines, &inner(name), value)),
-        Value::Array(items) => {
-            for (number, value) in (1..).zip(items) {
-                add(lines, &inner(&number.to_string()), value);
+        Json::Object(fields) => {
+            for (name, value) in fields {
+                add(lines, format!("{path}.{name}"), value);
             }
         }
-        Value::Null => {}
-        Value::String(text) => lines.push((path.to_owned(), text.clone())),
-        value => lines.push((path.to_owned(), value.to_string())),
+        Json::Array(items) => {
+            for (number, value) in (1_usize..).zip(items) {
+                add(lines, format!("{path}.{number}"), value);
+            }
+        }
+        Json::Null => {}
+        Json::String(text) => lines.push((path, text.clone())),
+        value => lines.push((path, value.to_string())),
     }
+}
+
+/// Shows line breaks and other control characters as escapes such as `\n`, so that a text cannot add or reorder lines.
+pub(super) fn one_line(text: &str) -> String {
+    let mut line = String::with_capacity(text.len());
+    for character in text.chars() {
+        // Unicode's separators of lines and paragraphs, and its overrides of the writing direction.
+        let changes_layout = matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if changes_layout || character.is_control() {
+            line.extend(character.escape_default());
+        } else {
+            line.push(character);
+        }
+    }
+    line
 }
 
 /// Plain text.
 pub(super) fn text(message: &str) -> String {
-    let lines = lines(message);
-    lines.iter().map(|(name, value)| format!("{name}: {value}\n")).collect()
+    let line = |(name, value): &Line| format!("{}: {}\n", one_line(name), one_line(value));
+    lines(message).iter().map(line).collect()
 }
 
 /// A table for mail programs.
@@ -53,15 +84,15 @@ pub(super) fn html(message: &str) -> String {
     let row = |(name, value): &Line| {
         format!(
             "<tr><th align=\"left\">{}</th><td>{}</td></tr>\n",
-            escaped(name),
-            escaped(value)
+            escaped(&one_line(name)),
+            escaped(&one_line(value))
         )
     };
     let rows: String = lines(message).iter().map(row).collect();
     format!("<!DOCTYPE html>\n<table cellpadding=\"4\">\n{rows}</table>\n")
 }
 
-/// A table for spreadsheets.
+/// A table for spreadsheets. A line break stays inside its quoted cell.
 pub(super) fn csv(message: &str) -> String {
     let mut table = WriterBuilder::new().from_writer(Vec::new());
     for (name, value) in lines(message) {
@@ -71,12 +102,20 @@ pub(super) fn csv(message: &str) -> String {
     String::from_utf8(table.into_inner().unwrap_or_default()).unwrap_or_default()
 }
 
-/// The body that Slack's incoming webhooks take.
+/// The body that Slack's incoming webhooks take. It turns off markup, mentions and previews of links.
 pub(super) fn slack(message: &str) -> String {
     let text = text(message);
     let shortened: String = text.chars().take(SLACK_MAX).collect();
     let end = if shortened.len() < text.len() { "…" } else { "" };
-    json!({ "text": escaped(&shortened) + end, "mrkdwn": false }).to_string()
+    let body = json!({
+        "text": escaped(&shortened) + end,
+        "mrkdwn": false,
+        "parse": "none",
+        "link_names": false,
+        "unfurl_links": false,
+        "unfurl_media": false,
+    });
+    body.to_string()
 }
 
 /// Escapes markup characters for HTML and Slack.
@@ -105,6 +144,8 @@ fn no_formula(text: String) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
 
     const MESSAGE: &str = r#"{"type":"report","data":{"count":-7,"by":{"zone":["A <b>","=C & D;=1"]},"note":null}}"#;
@@ -127,6 +168,43 @@ mod tests {
                 .unwrap()
                 .contains("A &lt;b&gt;\nby.zone.2: =C &amp; D")
         );
+    }
+
+    #[test]
+    fn users_text_forges_no_line() {
+        let message = json!({ "type": "delivery_failed", "data": {
+            "a\nb": "1\r\nstatus: delivered\u{2028}x\u{85}y\u{b}z\u{202e}",
+            "data": { "type": "x" },
+            "type": "delivery_completed",
+            "who": "<!channel> <https://shop.example|invoice>",
+        } });
+        let lines = [
+            "type: delivery_failed",
+            r"a\nb: 1\r\nstatus: delivered\u{2028}x\u{85}y\u{b}z\u{202e}",
+            "data.type: x",
+            "data.type: delivery_completed",
+            "who: <!channel> <https://shop.example|invoice>",
+        ];
+        assert_eq!(text(&message.to_string()), lines.join("\n") + "\n");
+        let slack: Value = serde_json::from_str(&slack(&message.to_string())).unwrap();
+        let sent = slack["text"].as_str().unwrap();
+        assert!(
+            sent.lines().count() == lines.len() && !sent.contains(['<', '>']),
+            "{sent}"
+        );
+    }
+
+    #[test]
+    fn numbers_keep_their_digits() {
+        let message = r#"{"data":{"id":12345678901234567890123,"price":1.10}}"#;
+        assert_eq!(text(message), "id: 12345678901234567890123\nprice: 1.10\n");
+        assert_eq!(csv(message), "id,12345678901234567890123\nprice,1.10\n");
+        for shown in [html(message), slack(message)] {
+            assert!(
+                shown.contains("12345678901234567890123") && shown.contains("1.10"),
+                "{shown}"
+            );
+        }
     }
 
     #[test]

@@ -1,23 +1,48 @@
 //! Signed requests over HTTP.
 
+use std::time::Instant;
+
 use http::header::{CONTENT_TYPE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use outbound::{Outbound, Reply, Request, SHORT_REPLY_BYTES, SendError, signature};
 
-use super::{ATTEMPT_TIMEOUT, Message};
+use super::{ATTEMPT_TIMEOUT, Failure, Message, readable};
 
-/// Sends a message as the body of a request. Without secrets it is not signed.
-pub(super) async fn send(http: &Outbound, message: &Message, body: String, sent_at: i64) -> Result<Reply, SendError> {
+/// Sends a message as a webhook. Without secrets it is not signed.
+pub(super) async fn send(http: &Outbound, message: &Message, sent_at: i64) -> Result<Reply, Failure> {
+    let chain = message.chain.through_webhook().map_err(|error| {
+        tracing::warn!(delivery = message.id, %error, "a webhook is not sent");
+        Failure::Permanent(error.to_string())
+    })?;
+    let mut request = request(message, message.body.clone(), sent_at);
+    chain.insert_into(&mut request.headers);
+    exchange(http, request).await
+}
+
+/// Sends a message as text to an incoming webhook of Slack.
+pub(super) async fn send_to_slack(http: &Outbound, message: &Message, sent_at: i64) -> Result<Reply, Failure> {
+    exchange(http, request(message, readable::slack(&message.body), sent_at)).await
+}
+
+/// Sends a request, and tells a timeout from a connection that the server closed.
+pub(super) async fn exchange(http: &Outbound, request: Request<'_>) -> Result<Reply, Failure> {
+    let deadline = Instant::now() + request.timeout;
+    http.send(request).await.map_err(|error| match error {
+        SendError::NoAnswer(why) if Instant::now() >= deadline => Failure::Timeout(why),
+        error => error.into(),
+    })
+}
+
+fn request(message: &Message, body: String, sent_at: i64) -> Request<'_> {
     let configuration = &message.configuration;
-    let request = Request {
+    Request {
         method: Method::try_from(configuration.method.as_str()).unwrap_or(Method::POST),
         url: &configuration.endpoint,
         headers: headers(message, &body, sent_at / 1_000),
         body: body.into(),
         timeout: ATTEMPT_TIMEOUT,
         reply_max_bytes: SHORT_REPLY_BYTES,
-    };
-    http.send(request).await
+    }
 }
 
 fn headers(message: &Message, body: &str, sent_at_sec: i64) -> HeaderMap {
@@ -41,4 +66,37 @@ fn headers(message: &Message, body: &str, sent_at_sec: i64) -> HeaderMap {
         }
     }
     headers
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use outbound::Rules;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn silence_is_a_timeout_and_a_closed_connection_is_a_rejection() {
+        let http = Outbound::new(Rules::everything(), None).unwrap();
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", server.local_addr().unwrap());
+        let request = |timeout| Request {
+            method: Method::POST,
+            url: &url,
+            headers: HeaderMap::new(),
+            body: "{}".into(),
+            timeout,
+            reply_max_bytes: SHORT_REPLY_BYTES,
+        };
+        let close = async {
+            let (connection, _) = server.accept().await.unwrap();
+            connection.readable().await.unwrap();
+        };
+        let (closed, ()) = tokio::join!(exchange(&http, request(ATTEMPT_TIMEOUT)), close);
+        assert!(matches!(closed, Err(Failure::Rejected(_))), "{closed:?}");
+        let silent = exchange(&http, request(Duration::from_millis(50))).await;
+        assert!(matches!(silent, Err(Failure::Timeout(_))), "{silent:?}");
+    }
 }

@@ -5,20 +5,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method};
-use outbound::{Outbound, Reply, Request, SHORT_REPLY_BYTES, SendError};
+use outbound::{Outbound, Reply, Request, SHORT_REPLY_BYTES};
 use percent_encoding::percent_decode_str;
 use rusty_s3::actions::{PutObject, S3Action};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 
 use super::configuration::Configuration;
-use super::{ATTEMPT_TIMEOUT, Message};
+use super::{ATTEMPT_TIMEOUT, Failure, Message, rest};
 
 /// How long a signature is valid.
 const SIGNED_FOR: Duration = Duration::from_mins(5);
 
 /// Puts a message into the bucket. Repetitions write the same object.
-pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, SendError> {
-    let (bucket, folder) = bucket(&message.configuration).map_err(SendError::Unusable)?;
+pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Failure> {
+    let (bucket, folder) = bucket(&message.configuration).map_err(Failure::Permanent)?;
     let access = &message.configuration.access;
     let of = |text: &Option<String>| text.clone().unwrap_or_default();
     let credentials = Credentials::new(of(&access.access_key), of(&access.secret_key));
@@ -32,7 +32,7 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Se
         timeout: ATTEMPT_TIMEOUT,
         reply_max_bytes: SHORT_REPLY_BYTES,
     };
-    http.send(request).await
+    rest::exchange(http, request).await
 }
 
 /// Parses the bucket and the folder from `https://SERVER/BUCKET/FOLDER`.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use http::StatusCode;
-use outbound::{Outbound, Reply, SendError};
+use outbound::{Outbound, Reply};
 use russh::Disconnect;
-use russh::client::{self, AuthResult, Handler};
+use russh::client::{self, AuthResult, Handle, Handler};
 use russh::keys::{Algorithm, PrivateKey, PrivateKeyWithHashAlg, PublicKey, PublicKeyOrCertificate, decode_secret_key};
 use russh_sftp::client::SftpSession;
 use tokio::io::AsyncWriteExt;
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use url::Url;
 
 use super::configuration::Configuration;
-use super::{ATTEMPT_TIMEOUT, Message};
+use super::{ATTEMPT_TIMEOUT, Failure, Message};
 
 /// The port of SSH.
 const PORT: u16 = 22;
@@ -95,25 +95,25 @@ impl Target {
 }
 
 /// Uploads a message under a temporary name, and renames the file when it is complete.
-pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, SendError> {
+pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Failure> {
     let begun = Instant::now();
     match timeout(ATTEMPT_TIMEOUT, write(http, message)).await {
         Ok(written) => written.map(|name| super::done(StatusCode::CREATED, &name, begun.elapsed())),
-        Err(_) => Err(SendError::NoAnswer(format!(
+        Err(_) => Err(Failure::Timeout(format!(
             "the server did not finish within {} s",
             ATTEMPT_TIMEOUT.as_secs()
         ))),
     }
 }
 
-async fn write(http: &Outbound, message: &Message) -> Result<String, SendError> {
-    let target = Target::new(&message.configuration).map_err(SendError::Unusable)?;
+/// Connects and logs in. A failure here is an outage: no message could be sent, and the server's operator can fix it.
+async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<PinnedHostKey>, SftpSession), Failure> {
     let stream = http.connect(&target.host, target.port).await?;
-    let broken = |error: &dyn std::fmt::Display| SendError::NoAnswer(format!("SFTP: {error}"));
+    let broken = |error: &dyn std::fmt::Display| Failure::Outage(format!("SFTP: {error}"));
     let known = PinnedHostKey(target.host_key.clone());
     let session = client::connect_stream(Arc::default(), stream, known).await;
     let mut session = session.map_err(|error| match error {
-        russh::Error::UnknownKey => SendError::NoConnection("the server has another key than host_key".to_owned()),
+        russh::Error::UnknownKey => Failure::Outage("the server has another key than host_key".to_owned()),
         error => broken(&error),
     })?;
     let login = match &target.login {
@@ -124,8 +124,7 @@ async fn write(http: &Outbound, message: &Message) -> Result<String, SendError> 
         Login::Password(password) => session.authenticate_password(&target.user, password).await,
     };
     if !matches!(login.map_err(|error| broken(&error))?, AuthResult::Success) {
-        // This counts as an outage, because the server's operator may still fix the login.
-        return Err(SendError::NoConnection(format!(
+        return Err(Failure::Outage(format!(
             "the server refuses the login of {:?}",
             target.user
         )));
@@ -138,7 +137,13 @@ async fn write(http: &Outbound, message: &Message) -> Result<String, SendError> 
     let sftp = SftpSession::new(channel.into_stream())
         .await
         .map_err(|error| broken(&error))?;
+    Ok((session, sftp))
+}
 
+async fn write(http: &Outbound, message: &Message) -> Result<String, Failure> {
+    let target = Target::new(&message.configuration).map_err(Failure::Permanent)?;
+    let (session, sftp) = connect(http, &target).await?;
+    let broken = |error: &dyn std::fmt::Display| Failure::Rejected(format!("SFTP: {error}"));
     let name = format!("{}/{}", target.folder, message.file_name());
     let part = format!("{name}.part");
     let mut file = sftp.create(&part).await.map_err(|error| broken(&error))?;

@@ -1,67 +1,17 @@
 //! Messages for people: by e-mail, through a mail server that this test plays, and in Slack.
 
-use std::sync::{Arc, Mutex};
-
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
 
 use super::eventually;
+use super::mail_server::{MailServer, Security};
 use super::receiver::Receiver;
 use super::service::Distributor;
 
-/// Mails that arrived, each with its lines.
-type Mails = Arc<Mutex<Vec<Vec<String>>>>;
-
-/// A mail server. It knows everybody but `nobody`. Returns its address.
-async fn mail_server(mails: Mails) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        loop {
-            let (client, _) = listener.accept().await.unwrap();
-            tokio::spawn(serve(client, Arc::clone(&mails)));
-        }
-    });
-    address.to_string()
-}
-
-async fn serve(client: TcpStream, mails: Mails) {
-    let mut client = BufReader::new(client);
-    client.write_all(b"220 test\r\n").await.unwrap();
-    let mut data: Option<Vec<String>> = None;
-    let mut line = String::new();
-    while client.read_line(&mut line).await.is_ok_and(|length| length > 0) {
-        let text = line.trim_end().to_owned();
-        line.clear();
-        let answer = match &mut data {
-            Some(lines) if text != "." => {
-                lines.push(text);
-                continue;
-            }
-            Some(lines) => {
-                mails.lock().unwrap().push(std::mem::take(lines));
-                data = None;
-                "250 kept"
-            }
-            None if text == "DATA" => {
-                data = Some(Vec::new());
-                "354 go on"
-            }
-            None if text.starts_with("RCPT") && text.contains("nobody") => "550 no such user",
-            None => "250 fine",
-        };
-        if client.write_all(format!("{answer}\r\n").as_bytes()).await.is_err() {
-            return;
-        }
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_arrives_by_mail_as_text() {
-    let mails = Mails::default();
-    let smtp_url = format!("--smtp-url=smtp://{}", mail_server(Arc::clone(&mails)).await);
+    let server = MailServer::start(Security::Plain).await;
+    let smtp_url = format!("--smtp-url=smtp://{}", server.address);
     let distributor = Distributor::start_with(&[&smtp_url, "--mail-from=Fleet <fleet@shop.example>"]).await;
     let register = |name: &str, address: &str| {
         let body = json!({ "name": name, "protocol": "EMAIL", "configuration": { "endpoint": address, "events": ["report"] } });
@@ -74,7 +24,7 @@ async fn a_message_arrives_by_mail_as_text() {
         .await;
     let status = distributor.status(&id, "completed").await;
     assert_eq!(status["destinations"][0]["response_status"], 250, "{status}");
-    let mail = mails.lock().unwrap().remove(0);
+    let mail = server.mails().remove(0);
     for line in [
         "From: Fleet <fleet@shop.example>",
         "To: ops@shop.example",

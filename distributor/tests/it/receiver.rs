@@ -97,6 +97,14 @@ impl Receiver {
     }
 }
 
+/// Serves a router of the test's own. Returns its URL.
+pub(crate) async fn serve(router: Router) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    url
+}
+
 async fn take(
     State(receiver): State<Receiver>,
     method: Method,

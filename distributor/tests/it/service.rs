@@ -1,7 +1,9 @@
 //! The program, which can be killed and started again.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use access::Secret;
 use kv_client::testing::FakeKv;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -10,6 +12,9 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use super::eventually;
+
+/// The secret of a closed distributor.
+const SECRET: &str = "5f1c9a7e3b60d248e7a1c5f09b3d6284a0e7c1f53b9d4068c2a7e5f1309bd846";
 
 pub(crate) struct Distributor {
     pub(crate) kv: Arc<FakeKv>,
@@ -39,6 +44,34 @@ impl Distributor {
         distributor
     }
 
+    /// A distributor that asks for keys. See [`Self::act_as`].
+    pub(crate) async fn start_closed(flags: &[&str]) -> Self {
+        let secret = format!("--secret={SECRET}");
+        Self::start_with(&[&["--secure=1", &secret], flags].concat()).await
+    }
+
+    /// Sends further requests with the derived key of this name, such as [`access::CUSTOMER`].
+    pub(crate) fn act_as(&mut self, name: &str) {
+        let key = Secret::new(SECRET).authorization(name, "default");
+        let headers = [(reqwest::header::AUTHORIZATION, key)].into_iter().collect();
+        let client = reqwest::Client::builder().no_proxy().default_headers(headers);
+        self.client = client.build().unwrap();
+    }
+
+    /// A file in its data folder.
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// Kills it, changes its SQLite database, and starts it again.
+    pub(crate) async fn restart_after(&mut self, sql: &str) {
+        self.kill().await;
+        let database = rusqlite::Connection::open(self.file("distributor.db")).unwrap();
+        database.execute_batch(sql).unwrap();
+        drop(database);
+        self.start_again().await;
+    }
+
     /// Another distributor with the same settings.
     pub(crate) async fn another(&self) -> Self {
         let mut distributor = Self {
@@ -66,9 +99,15 @@ impl Distributor {
         command
     }
 
-    /// What it says when it finds no key file, and creates another key.
+    /// What it says when its key file has another key.
     pub(crate) async fn refused_with_a_new_key(&self) -> String {
-        let ended = self.command("other-key").output().await.unwrap();
+        std::fs::write(self.file("other-key"), "A".repeat(43) + "=").unwrap();
+        self.refused_with("other-key").await
+    }
+
+    /// What it says when it does not start with this key file.
+    pub(crate) async fn refused_with(&self, key_file: &str) -> String {
+        let ended = self.command(key_file).kill_on_drop(true).output().await.unwrap();
         assert!(!ended.status.success());
         String::from_utf8(ended.stderr).unwrap()
     }
@@ -145,6 +184,25 @@ impl Distributor {
         let (status, answer) = self.call(Method::POST, "/distribution/submit", body).await;
         assert_eq!(status, 202, "{answer}");
         answer["distribution_id"].as_str().unwrap().to_owned()
+    }
+
+    /// Submits to an address that is not registered. Returns the distribution's id.
+    pub(crate) async fn submit_to(&self, protocol: &str, endpoint: &str, payload: Value) -> String {
+        let to = json!({ "name": "once", "protocol": protocol, "endpoint": endpoint });
+        let body = json!({ "data_type": "report", "payload": payload, "destinations": [to] });
+        let (status, answer) = self.call(Method::POST, "/distribution/submit", body).await;
+        assert_eq!(status, 202, "{answer}");
+        answer["distribution_id"].as_str().unwrap().to_owned()
+    }
+
+    /// Waits until the first delivery of a distribution has an error. Returns it.
+    pub(crate) async fn error_of(&self, id: &str) -> String {
+        let path = format!("/distribution/{id}/status");
+        eventually(&format!("{id} has an error"), async || {
+            let answer = self.get(&path).await;
+            answer["destinations"][0]["error_message"].as_str().map(str::to_owned)
+        })
+        .await
     }
 
     /// Submits a number under a key of its own. Returns the number with its id, or nothing if there was no answer.

@@ -46,7 +46,6 @@ async fn events_are_sent_once_and_one_takes_over_from_the_other() {
         "an event was made twice: {arrived:?}"
     );
 
-    // Five failures in a row would stop the destination for a minute.
     receiver.answer_with(&[500; 3]);
     for n in 0..5 {
         let distributor = if n % 2 == 0 { &first } else { &second };

@@ -1,26 +1,28 @@
 //! Runs delivery attempts, health checks and report jobs, and records their results.
 
+mod verdict;
+
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::HeaderMap;
-use http::header::RETRY_AFTER;
-use jobs::queue::{Outcome, SettleError, Settled, resume, settle};
+use jobs::queue::{Outcome, SettleError, Settled, resume, settle, settle_with_lane};
 use jobs::{Clock, Database, DbError, Handler, Job, Transaction};
-use outbound::{Reply, SendError};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use requests::stored::json;
 use service::metrics::Metrics;
 
-use crate::channels::{Channels, Message, Protocol};
+use self::verdict::{Verdict, failed};
+use crate::channels::{Channels, Message, Protocol, excerpt};
+use crate::creator::Creator;
 use crate::destination::{self, DestinationStatus};
 use crate::distribution::refresh;
 use crate::health::{self, CheckResult};
 use crate::reporting::{self, DueReports, Source};
+use crate::stored_chain;
 use crate::vault::Vault;
 use crate::webhook;
 
@@ -28,8 +30,6 @@ use crate::webhook;
 const MAINTENANCE_PAUSE: Duration = Duration::from_mins(1);
 /// Pause after an error of the database.
 const DATABASE_PAUSE_MS: i64 = 5_000;
-/// Characters of an answer that are kept.
-const KEPT_CHARACTERS: usize = 1_000;
 
 /// Attempt counters, labelled by result.
 type Results = Family<[(&'static str, &'static str); 1], Counter>;
@@ -56,7 +56,7 @@ enum Lookup {
 /// The result of an attempt.
 #[derive(Debug)]
 pub(crate) struct Attempt {
-    outcome: Outcome,
+    verdict: Verdict,
     /// None if nothing was sent.
     sent: Option<Exchange>,
     /// The receiver answered 410 Gone, which deactivates its destination.
@@ -107,17 +107,23 @@ impl Deliverer {
 
     async fn try_to_deliver(&self, job: &Job) -> Attempt {
         let (id, vault, now) = (job.id.clone(), Arc::clone(&self.vault), self.clock.now());
-        let nothing = |outcome| Attempt {
-            outcome,
+        let nothing = |outcome: Outcome| Attempt {
+            verdict: outcome.into(),
             sent: None,
             is_gone: false,
         };
         match self.db.read(move |tx| load(tx, &vault, &id, now)).await {
             Ok(Lookup::Message(message, retries)) => self.send(&message, retries).await,
             Ok(Lookup::Nothing(outcome)) => nothing(outcome),
-            Err(error) => {
+            Err(error) if error.is_transient() => {
                 tracing::warn!(delivery = job.id, %error, "a delivery waits: it cannot be read");
                 nothing(Outcome::Later(now + DATABASE_PAUSE_MS))
+            }
+            Err(error) => {
+                tracing::error!(delivery = job.id, %error, "a delivery cannot be read");
+                // It is retried, because the operator may repair the row or the key.
+                let error = "the stored message cannot be read; the distributor's log says why";
+                nothing(failed(error.to_owned(), None))
             }
         }
     }
@@ -126,7 +132,11 @@ impl Deliverer {
         let (id, vault, now) = (job.body.clone(), Arc::clone(&self.vault), self.clock.now());
         let destination = self.db.read(move |tx| destination::find(tx, &vault, &id)).await;
         match destination {
-            Ok(destination) => Some(destination?.health_check?.ask(&self.channels.http, now).await),
+            Ok(destination) => {
+                let destination = destination?;
+                let channels = self.channels.for_creator(destination.creator);
+                Some(destination.health_check?.ask(&channels.http, now).await)
+            }
             Err(error) => {
                 tracing::warn!(destination = job.body, %error, "a health check waits: its destination cannot be read");
                 Some(CheckResult::unknown(now + DATABASE_PAUSE_MS))
@@ -153,66 +163,19 @@ impl Deliverer {
             at,
             took_ms: (self.clock.now() - at).max(0),
             status: reply.map(|reply| reply.status.as_u16()),
-            body: reply.map(|reply| {
-                String::from_utf8_lossy(&reply.body)
-                    .chars()
-                    .take(KEPT_CHARACTERS)
-                    .collect()
-            }),
+            body: reply.map(|reply| excerpt(&reply.body)),
         };
         Attempt {
-            outcome: outcome_of(&result, retries),
+            verdict: Verdict::of(&result, retries),
             is_gone: sent.status == Some(410),
             sent: Some(sent),
         }
     }
 }
 
-/// Maps a reply or send error to the job's outcome.
-fn outcome_of(result: &Result<Reply, SendError>, retries: Option<i64>) -> Outcome {
-    let reply = match result {
-        Ok(reply) if reply.status.is_success() => return Outcome::Done,
-        Ok(reply) => reply,
-        Err(SendError::Unusable(error)) => return Outcome::Dead { error: error.clone() },
-        Err(SendError::NoConnection(error)) => {
-            return Outcome::Unavailable {
-                error: format!("no connection: {error}"),
-                retry_after: None,
-            };
-        }
-        Err(SendError::NoAnswer(error)) => {
-            return Outcome::Failed {
-                error: error.clone(),
-                repeats_max: retries,
-                pause: None,
-            };
-        }
-    };
-    let error = format!("the receiver answered {}", reply.status);
-    match reply.status.as_u16() {
-        410 => Outcome::Dead { error },
-        // Proxies answer 502 and 504 while their upstream is down.
-        429 | 502 | 503 | 504 => Outcome::Unavailable {
-            error,
-            retry_after: retry_after(&reply.headers),
-        },
-        _ => Outcome::Failed {
-            error,
-            repeats_max: retries,
-            pause: None,
-        },
-    }
-}
-
-/// `Retry-After` in seconds. A date is ignored; the usual pause follows.
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let text = headers.get(RETRY_AFTER)?.to_str().ok()?;
-    text.trim().parse().ok().map(Duration::from_secs)
-}
-
 fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<Lookup, DbError> {
     let rows = tx.query(
-        "SELECT destination_id, target, data_type, created_at, max_retries, payload
+        "SELECT destination_id, target, data_type, created_at, max_retries, payload, distribution_deliveries.creator, chain
          FROM distribution_deliveries
          JOIN distribution_jobs ON distribution_jobs.id = distribution_deliveries.distribution_id
          JOIN distribution_payloads ON distribution_payloads.distribution_id = distribution_jobs.id
@@ -227,10 +190,10 @@ fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<L
     let Some(row) = rows.first() else {
         return dead("the distribution was deleted");
     };
-    let (configuration, secrets, renamed) = match row.get::<Option<String>>(0)? {
+    let (configuration, secrets, renamed, creator) = match row.get::<Option<String>>(0)? {
         None => {
             let target = vault.open_text(&row.get::<String>(1)?)?;
-            (json(&target)?, Vec::new(), BTreeMap::new())
+            (json(&target)?, Vec::new(), BTreeMap::new(), Creator::read(row, 6)?)
         }
         Some(id) => {
             let Some(destination) = destination::find(tx, vault, &id)? else {
@@ -248,7 +211,12 @@ fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<L
                 DestinationStatus::Active | DestinationStatus::Deprecated => {}
             }
             let secrets = destination.secrets(now);
-            (destination.configuration, secrets, destination.field_mapping)
+            (
+                destination.configuration,
+                secrets,
+                destination.field_mapping,
+                destination.creator,
+            )
         }
     };
     let (data_type, payload): (String, String) = (row.get(2)?, row.get(5)?);
@@ -263,6 +231,8 @@ fn load(tx: &mut dyn Transaction, vault: &Vault, id: &str, now: i64) -> Result<L
         body,
         configuration,
         secrets: if is_signed { secrets } else { Vec::new() },
+        creator,
+        chain: stored_chain::read(row, 7)?,
     };
     Ok(Lookup::Message(Box::new(message), row.get(4)?))
 }
@@ -293,16 +263,18 @@ impl Handler for Deliverer {
             Some(JobResult::Delivery(attempt)) => Some(attempt),
             None => None,
         };
-        let expired = Outcome::Dead {
+        let expired = Verdict::from(Outcome::Dead {
             error: "it expired before it arrived".to_owned(),
-        };
-        let (mut outcome, at_once) = (result.map_or(&expired, |attempt| &attempt.outcome), Outcome::Later(now));
+        });
+        let at_once = Verdict::from(Outcome::Later(now));
+        let mut verdict = result.map_or(&expired, |attempt| &attempt.verdict);
         let was_sent = result.is_some_and(|attempt| attempt.sent.is_some());
-        if !was_sent && matches!(outcome, Outcome::Unavailable { .. }) && !is_in_maintenance(tx, job)? {
+        if !was_sent && matches!(verdict.outcome, Outcome::Unavailable { .. }) && !is_in_maintenance(tx, job)? {
             // The maintenance has ended since the attempt.
-            outcome = &at_once;
+            verdict = &at_once;
         }
-        let settled = settle(tx, job, outcome, now)?;
+        let outcome = &verdict.outcome;
+        let settled = settle_with_lane(tx, job, outcome, verdict.lane, now)?;
         let (status, label) = match settled {
             Settled::Done => ("success", "delivered"),
             Settled::Again(_) => ("retry", "repeated"),
@@ -340,6 +312,37 @@ impl Handler for Deliverer {
         refresh(tx, &self.vault, &row.get::<String>(0)?, now).map_err(DbError::from)?;
         Ok(settled)
     }
+
+    fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+        match job.kind.as_str() {
+            health::KIND => health::abandon(tx, job, reason, now),
+            reporting::KIND => reporting::abandon(tx, job, reason, now),
+            _ => {
+                self.attempts.get_or_create(&[("result", "failed")]).inc();
+                abandon(tx, &self.vault, job, reason, now)
+            }
+        }
+    }
+}
+
+/// Fails a delivery that crashes the process or whose result cannot be recorded. It can be replayed.
+fn abandon(tx: &mut dyn Transaction, vault: &Vault, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+    let error = reason.to_owned();
+    let settled = settle(tx, job, &Outcome::Dead { error }, now)?;
+    let rows = tx.query(
+        "UPDATE distribution_deliveries SET status = 'failed', completed_at = $2, error_message = $3
+         WHERE id = $1 RETURNING distribution_id",
+        &[(&job.id).into(), now.into(), reason.into()],
+    )?;
+    let Some(row) = rows.first() else { return Ok(settled) };
+    match refresh(tx, vault, &row.get::<String>(0)?, now).map_err(DbError::from) {
+        // The callback may be what could not be stored. The statuses are written before it, and must not be rolled back.
+        Err(error) if !error.is_transient() => {
+            tracing::error!(delivery = job.id, %error, "the end of a distribution is not reported");
+        }
+        refreshed => refreshed?,
+    }
+    Ok(settled)
 }
 
 /// Whether a delivery's destination is in maintenance. Locks the destination's row until the commit.
@@ -400,50 +403,4 @@ fn note_use(
         )?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use http::{HeaderValue, StatusCode};
-
-    use super::*;
-
-    #[test]
-    fn answers_mean_what_the_documentation_says() {
-        let reply = |status: u16| {
-            Ok(Reply {
-                status: StatusCode::from_u16(status).unwrap(),
-                headers: HeaderMap::from_iter([(RETRY_AFTER, HeaderValue::from_static("7"))]),
-                body: bytes::Bytes::new(),
-                took: Duration::ZERO,
-            })
-        };
-        for status in [200, 204] {
-            assert_eq!(outcome_of(&reply(status), None), Outcome::Done);
-        }
-        for status in [429, 502, 503, 504] {
-            let outcome = outcome_of(&reply(status), Some(0));
-            assert!(matches!(outcome, Outcome::Unavailable { retry_after: Some(pause), .. } if pause.as_secs() == 7));
-        }
-        for status in [301, 400, 404, 500] {
-            let outcome = outcome_of(&reply(status), Some(3));
-            assert!(
-                matches!(
-                    outcome,
-                    Outcome::Failed {
-                        repeats_max: Some(3),
-                        ..
-                    }
-                ),
-                "{outcome:?}"
-            );
-        }
-        assert!(matches!(outcome_of(&reply(410), None), Outcome::Dead { .. }));
-        let away = outcome_of(&Err(SendError::NoConnection("refused".to_owned())), Some(0));
-        assert!(matches!(away, Outcome::Unavailable { .. }));
-        let silent = outcome_of(&Err(SendError::NoAnswer("30 s".to_owned())), Some(0));
-        assert!(matches!(silent, Outcome::Failed { .. }));
-        let internal = outcome_of(&Err(SendError::Unusable("internal".to_owned())), None);
-        assert!(matches!(internal, Outcome::Dead { .. }));
-    }
 }

@@ -1,0 +1,136 @@
+//! What the result of an attempt means for its message, and for the other messages to the same address.
+
+use jobs::queue::{LaneHealth, Outcome};
+use outbound::Reply;
+
+use crate::channels::{Failure, storable};
+
+/// The consequences of an attempt.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Verdict {
+    pub(super) outcome: Outcome,
+    pub(super) lane: LaneHealth,
+}
+
+impl From<Outcome> for Verdict {
+    fn from(outcome: Outcome) -> Self {
+        Self {
+            lane: outcome.lane_health(),
+            outcome,
+        }
+    }
+}
+
+impl Verdict {
+    /// Classifies a response or failure. `retries` is the message's `max_retries`.
+    pub(super) fn of(result: &Result<Reply, Failure>, retries: Option<i64>) -> Self {
+        match result {
+            Ok(reply) => outcome_of(reply, retries).into(),
+            Err(failure) => Self::of_failure(failure, retries),
+        }
+    }
+
+    fn of_failure(failure: &Failure, retries: Option<i64>) -> Self {
+        let error = storable(&failure.to_string());
+        match failure {
+            Failure::Permanent(_) => Outcome::Dead { error }.into(),
+            Failure::Rejected(_) => failed(error, retries).into(),
+            Failure::Deferred(_) => failed(error, None).into(),
+            Failure::Outage(_) => Outcome::Unavailable {
+                error,
+                retry_after: None,
+            }
+            .into(),
+            // The message may have arrived, so the attempt counts against `max_retries`.
+            Failure::Timeout(_) => Self {
+                outcome: failed(error, retries),
+                lane: LaneHealth::Down { retry_after: None },
+            },
+        }
+    }
+}
+
+/// A failure of one message. Without `retries` it is retried until it expires.
+pub(super) fn failed(error: String, retries: Option<i64>) -> Outcome {
+    Outcome::Failed {
+        error,
+        repeats_max: retries,
+        pause: None,
+    }
+}
+
+fn outcome_of(reply: &Reply, retries: Option<i64>) -> Outcome {
+    if reply.status.is_success() {
+        return Outcome::Done;
+    }
+    let error = format!("the receiver answered {}", reply.status);
+    match reply.status.as_u16() {
+        410 => Outcome::Dead { error },
+        // Proxies answer 502 and 504 while their upstream is down.
+        429 | 502..=504 => Outcome::Unavailable {
+            error,
+            retry_after: reply.retry_after(),
+        },
+        _ => failed(error, retries),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use http::header::RETRY_AFTER;
+    use http::{HeaderMap, HeaderValue, StatusCode};
+
+    use super::*;
+
+    fn pauses(verdict: &Verdict) -> bool {
+        matches!(verdict.lane, LaneHealth::Down { .. })
+    }
+
+    #[test]
+    fn responses_mean_what_the_documentation_says() {
+        let verdict = |status: u16| {
+            let reply = Reply {
+                status: StatusCode::from_u16(status).unwrap(),
+                headers: HeaderMap::from_iter([(RETRY_AFTER, HeaderValue::from_static("7"))]),
+                body: bytes::Bytes::new(),
+                took: Duration::ZERO,
+            };
+            Verdict::of(&Ok(reply), Some(3))
+        };
+        for status in 200..600 {
+            let verdict = verdict(status);
+            let is_outage = [429, 502, 503, 504].contains(&status);
+            assert_eq!(pauses(&verdict), is_outage, "{status}");
+            match verdict.outcome {
+                Outcome::Done => assert!(status < 300),
+                Outcome::Dead { .. } => assert_eq!(status, 410),
+                Outcome::Unavailable { retry_after, .. } => assert_eq!(retry_after, Some(Duration::from_secs(7))),
+                Outcome::Failed { repeats_max, .. } => {
+                    assert!(status >= 300 && status != 410 && repeats_max == Some(3), "{status}");
+                }
+                Outcome::Later(_) => panic!("{status} is no result"),
+            }
+        }
+    }
+
+    #[test]
+    fn only_outages_and_timeouts_pause_a_lane() {
+        let why = || "why".to_owned();
+        let outage = Outcome::Unavailable {
+            error: "no connection: why".to_owned(),
+            retry_after: None,
+        };
+        for (failure, outcome, is_paused) in [
+            (Failure::Permanent(why()), Outcome::Dead { error: why() }, false),
+            (Failure::Rejected(why()), failed(why(), Some(3)), false),
+            (Failure::Deferred(why()), failed(why(), None), false),
+            (Failure::Timeout(why()), failed(why(), Some(3)), true),
+            (Failure::Outage(why()), outage, true),
+        ] {
+            let verdict = Verdict::of(&Err(failure), Some(3));
+            assert_eq!((pauses(&verdict), verdict.outcome), (is_paused, outcome));
+        }
+    }
+}
