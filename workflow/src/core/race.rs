@@ -4,7 +4,8 @@
 //! may have been sent, but their failure does not fail the workflow.
 
 use super::apply::Story;
-use super::document::Definition;
+use super::document::{Definition, Kind};
+use super::event::{Command, Job, Purpose};
 use super::state::{State, StepStatus};
 
 /// For each step, whether the workflow needs it: no step depends on it, or one that is needed and is not a join that has started.
@@ -32,8 +33,24 @@ impl Story<'_> {
             let is_pending = self.state.steps[number].status == StepStatus::Pending;
             if step.kind.is_wait() || (is_pending && step.depends_on.iter().any(blocks)) {
                 self.cancel(number);
+            } else if self.only_awaits_callback(number) {
+                let withdraw = Command::Withdraw(Job {
+                    step: number,
+                    run: self.state.steps[number].run,
+                    purpose: Purpose::Work,
+                });
+                if !self.commands.contains(&withdraw) {
+                    self.commands.push(withdraw);
+                }
             }
         }
+    }
+
+    /// Whether a step's call has reached its service, and no undo depends on the result that the service will report.
+    fn only_awaits_callback(&self, number: usize) -> bool {
+        let kind = &self.definition.steps[number].kind;
+        matches!(kind, Kind::Call(work) if work.call.calls_back && work.compensate.is_none())
+            && self.state.steps[number].unclear_since.is_some()
     }
 
     /// Whether a step that is needed has not ended.

@@ -47,6 +47,8 @@ impl Story<'_> {
                     events_since: Some(if outdated[number] { self.now } else { since[number] }),
                     ..StepState::default()
                 };
+            } else {
+                state.has_effect |= std::mem::take(&mut state.has_kept_effect);
             }
         }
         (self.state.status, self.state.started_at, self.state.ended_at) = (Status::Running, self.now, None);

@@ -187,6 +187,28 @@ fn a_retry_repeats_a_join_only_if_its_winner_was_undone() {
 }
 
 #[test]
+fn an_effect_that_stayed_is_undone_if_its_condition_holds_after_a_retry() {
+    let undo = json!({ "action": "undo", "condition": "steps.b.status == 'cancelled'" });
+    let mut run = Run::new(json!([with(call("a", &[]), "compensate", undo), event("b", &["a"])]));
+    run.done("a", json!({}));
+    run.timed_out("b");
+    run.apply(Event::Retried(None));
+    run.apply(Event::Cancelled("no".to_owned()));
+    assert_eq!(run.order("a").job, run.job("a", Purpose::Undo(0)));
+}
+
+#[test]
+fn a_join_does_not_wait_for_the_callback_of_a_loser() {
+    let slow = with(call("slow", &[]), "callback", true);
+    let mut run = Run::new(json!([call("quick", &[]), slow, any("join", &["quick", "slow"])]));
+    let withdraw = Command::Withdraw(run.job("slow", Purpose::Work));
+    run.done("quick", json!({}));
+    assert!(!run.commands.contains(&withdraw), "its call has not been made yet");
+    run.attempt("slow", 1, &AttemptResult::Accepted);
+    assert_eq!(run.commands.last(), Some(&withdraw));
+}
+
+#[test]
 fn a_join_cancels_the_waits_that_lost_and_the_steps_behind_them() {
     let mut run = Run::new(json!([
         undoable("winner", &[]),

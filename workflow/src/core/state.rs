@@ -111,6 +111,9 @@ pub(crate) struct StepState {
     /// The call took effect and has not been undone.
     #[serde(skip_serializing_if = "is_false")]
     pub(crate) has_effect: bool,
+    /// The effect stayed, because the condition of its undo did not hold. After a retry, that may change.
+    #[serde(skip_serializing_if = "is_false")]
+    pub(crate) has_kept_effect: bool,
     /// Since when a call may have taken effect although there was no clear answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unclear_since: Option<i64>,

@@ -35,7 +35,11 @@ impl Story<'_> {
                 self.state.steps[number].is_undoing = true;
                 self.commands.push(Command::Call(order));
             }
-            Ok(None) => self.state.steps[number].has_effect = false,
+            Ok(None) => {
+                let has_undo = self.definition.steps[number].kind.compensation().is_some();
+                let state = &mut self.state.steps[number];
+                (state.has_effect, state.has_kept_effect) = (false, has_undo);
+            }
             Err(error) => self.state.steps[number].needs = Some(format!("it cannot be undone: {error}")),
         }
     }
