@@ -1,5 +1,6 @@
 //! Workflows from the command line.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -7,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use clap::Subcommand;
 use http_client::Method;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use service::Shutdown;
 use service::auth::ClientArgs;
@@ -116,6 +118,9 @@ pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| act(args, shutdown)), 2)
 }
 
+/// A workflow document. Its fields stay as they were written, so that long numbers keep their digits.
+type Document = BTreeMap<String, Box<RawValue>>;
+
 struct Api {
     url: String,
     client: http_client::Client,
@@ -149,7 +154,7 @@ impl Api {
     }
 
     /// Starts a workflow. The idempotency key ensures that it starts only once, even if a lost answer forces a retry.
-    async fn start(&self, document: &Value) -> anyhow::Result<Value> {
+    async fn start(&self, document: &Document) -> anyhow::Result<Value> {
         let (key, url) = (
             format!("{:032x}", rand::random::<u128>()),
             format!("{}/api/v1/workflows", self.url),
@@ -181,7 +186,8 @@ impl Api {
             patience = Patience::begin();
             for (name, step) in steps(&status) {
                 let line = line(name, step);
-                if step["started_at"].is_string() && !printed.contains(&line) {
+                let is_news = step["started_at"].is_string() || step["warnings"].is_array();
+                if is_news && !printed.contains(&line) {
                     screen::print(&line)?;
                     printed.push(line);
                 }
@@ -234,11 +240,12 @@ fn line(name: &str, step: &Value) -> String {
     let reason = ["needs_decision", "error"]
         .into_iter()
         .find_map(|field| step[field].as_str());
-    let reason = reason
-        .map(|reason| format!("  {}", visible(reason)))
-        .unwrap_or_default();
+    let reason = reason.map(|reason| format!("  {}", visible(reason)));
+    let warnings = step["warnings"].as_array().into_iter().flatten();
+    let warnings = warnings.map(|warning| format!("  warning: {}", shown(warning)));
+    let notes: String = reason.into_iter().chain(warnings).collect();
     format!(
-        "{:<24} {:<12}{reason}\n",
+        "{:<24} {:<12}{notes}\n",
         visible(name).to_string(),
         shown(&step["status"])
     )
@@ -254,8 +261,8 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         Action::Start { file, input, detach } => {
             let mut document = read(file)?;
             if let Some(input) = input {
-                document["input"] =
-                    serde_json::from_str(input).context("--input: JSON is expected, such as '{\"n\":5}'")?;
+                let input = serde_json::from_str(input).context("--input: JSON is expected, such as '{\"n\":5}'")?;
+                document.insert("input".to_owned(), input);
             }
             let started = api.start(&document).await?;
             for warning in started["warnings"].as_array().into_iter().flatten() {
@@ -309,12 +316,24 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
 }
 
 /// Reads a workflow document, in any encoding that editors commonly use.
-fn read(file: &std::path::Path) -> anyhow::Result<Value> {
+fn read(file: &std::path::Path) -> anyhow::Result<Document> {
     let bytes = std::fs::read(file).with_context(|| format!("{}", file.display()))?;
-    let document: Value = serde_json::from_str(&text::decode(&bytes, DOCUMENT_MAX_BYTES)?)
-        .with_context(|| format!("{}: a workflow is JSON", file.display()))?;
-    if !document.is_object() {
+    let text = text::decode(&bytes, DOCUMENT_MAX_BYTES)?;
+    let json: &RawValue =
+        serde_json::from_str(&text).with_context(|| format!("{}: a workflow is JSON", file.display()))?;
+    let Ok(document) = serde_json::from_str(json.get()) else {
         bail!("{}: a workflow is a JSON object with id and steps", file.display());
-    }
+    };
     Ok(document)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_document_is_sent_with_the_digits_of_its_file() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = r#"{"id":"a","input":{"n":12345678901234567890123,"price":1.10}}"#;
+        std::fs::write(file.path(), text).unwrap();
+        assert_eq!(serde_json::to_string(&super::read(file.path()).unwrap()).unwrap(), text);
+    }
 }
