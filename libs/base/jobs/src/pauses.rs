@@ -117,3 +117,37 @@ pub(crate) fn asked(retry_after: Option<Duration>) -> i64 {
 pub(crate) fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::db::{Database, Migrations};
+    use crate::queue::{NewJob, Priority, TABLES, enqueue};
+
+    #[tokio::test]
+    async fn a_lane_is_forgotten_only_after_its_pause_and_without_waiting_jobs() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Database::sqlite(&dir.path().join("jobs.db"), Migrations(&[TABLES]))
+            .await
+            .unwrap();
+        let kept = db.write::<_, DbError>(|tx| {
+            tx.send(
+                "INSERT INTO lanes VALUES ('idle', 1, 5), ('paused', 1, 20), ('used', 1, 5)",
+                &[],
+            )?;
+            let job = NewJob {
+                id: "job",
+                kind: "send",
+                body: "",
+                lane: "used",
+                priority: Priority::Normal,
+                due_at: 0,
+                expires_at: 99,
+            };
+            enqueue(tx, &job)?;
+            forget_idle_lanes(tx, 10)?;
+            Ok([is_paused(tx, "idle")?, is_paused(tx, "paused")?, is_paused(tx, "used")?])
+        });
+        assert_eq!(kept.await.unwrap(), [false, true, true]);
+    }
+}
