@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use jobs::db::Migrations;
-use jobs::{Database, DbError};
+use jobs::{Database, DbError, Transaction};
 use rustls::ClientConfig;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -20,19 +20,15 @@ use super::settings::{HistoryArgs, KEEP_HOURS_MIN};
 use crate::clock::{Clock, id_at};
 use crate::retry::RETRY_FOR;
 
-/// The schema of our own bookkeeping. The orders are in `public`, where analysts look first.
+/// The schema of our own bookkeeping. The orders are in `public`, where analysts look first, if the user may create a table there.
 const SCHEMA: &str = "dronedispatch_archive";
 const TABLES: Migrations = Migrations(&["
-    CREATE TABLE public.deliveries (id uuid PRIMARY KEY, status text NOT NULL, ended_at timestamptz NOT NULL, record jsonb NOT NULL);
-    CREATE INDEX deliveries_ended_at ON public.deliveries (ended_at);
+    SELECT set_config('search_path', 'public', true) FROM pg_namespace
+        WHERE nspname = 'public' AND has_schema_privilege(oid, 'USAGE') AND has_schema_privilege(oid, 'CREATE');
+    CREATE TABLE deliveries (id uuid PRIMARY KEY, status text NOT NULL, ended_at timestamptz NOT NULL, record jsonb NOT NULL);
+    CREATE INDEX deliveries_ended_at ON deliveries (ended_at);
+    SET LOCAL search_path TO dronedispatch_archive;
     CREATE TABLE progress (name text PRIMARY KEY, id text NOT NULL)"]);
-/// An order may end a second time after a backup is restored. The earlier end is kept.
-const UPSERT: &str = "
-    INSERT INTO public.deliveries AS stored (id, status, ended_at, record)
-    SELECT (item->>0)::uuid, item->1->>'status', to_timestamp((item->>2)::float8), item->1
-    FROM jsonb_array_elements($1::text::jsonb) AS items (item)
-    ON CONFLICT (id) DO UPDATE SET status = excluded.status, ended_at = excluded.ended_at, record = excluded.record
-    WHERE stored.record <> excluded.record AND excluded.ended_at <= stored.ended_at";
 /// Longest wait of a background loop for the database.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The year 9999, in Unix seconds.
@@ -42,8 +38,14 @@ pub(crate) struct Archive {
     url: String,
     tls: ClientConfig,
     clock: Clock,
-    db: SetOnce<Database>,
+    connected: SetOnce<Connected>,
     connecting: Mutex<()>,
+}
+
+struct Connected {
+    db: Database,
+    /// The name of the orders' table, with its schema.
+    table: String,
 }
 
 impl Archive {
@@ -65,7 +67,7 @@ impl Archive {
             url,
             tls,
             clock,
-            db: SetOnce::new(),
+            connected: SetOnce::new(),
             connecting: Mutex::default(),
         }))
     }
@@ -73,30 +75,27 @@ impl Archive {
     /// Reads the record of an order that is not in the KV.
     ///
     /// # Errors
-    /// 503 while the database is away, unless the order would be too young to have left the KV.
+    /// 503 while the database is away, unless the order would be too young to have left the KV. 500 if it rejects the query.
     pub(crate) async fn find<T: DeserializeOwned>(&self, id: &str) -> Result<Option<T>, ApiError> {
         if !is_uuid(id) {
             return Ok(None);
         }
         let values = [id.into()];
         let read = async {
-            self.db
-                .wait()
-                .await
-                .read::<Option<String>, DbError>(move |tx| {
-                    let rows = tx.query(
-                        "SELECT record::text FROM public.deliveries WHERE id = $1::text::uuid",
-                        &values,
-                    )?;
-                    rows.first().map(|row| row.get(0)).transpose()
-                })
-                .await
+            let Connected { db, table } = self.connected.wait().await;
+            let sql = format!("SELECT record::text FROM {table} WHERE id = $1::text::uuid");
+            db.read(move |tx| first_text(tx, &sql, &values)).await
         };
-        let Ok(Ok(text)) = timeout(RETRY_FOR, read).await else {
-            if *id > *id_at((self.clock)() - KEEP_HOURS_MIN * 3_600.0) {
-                return Ok(None);
+        let text = match timeout(RETRY_FOR, read).await {
+            Ok(Ok(text)) => text,
+            _ if *id > *id_at((self.clock)() - KEEP_HOURS_MIN * 3_600.0) => return Ok(None),
+            Ok(Err(error)) if !error.is_transient() => {
+                tracing::error!(%error, "the archive cannot be read");
+                return Err(ApiError::internal(
+                    "the archive of ended orders cannot be read; the gateway's log says why",
+                ));
             }
-            return Err(ApiError::unavailable("the archive of ended orders does not answer").retry_after_sec(1));
+            _ => return Err(ApiError::unavailable("the archive of ended orders does not answer").retry_after_sec(1)),
         };
         // Parsing into `Value` first drops the spaces that PostgreSQL adds.
         let record = text
@@ -112,8 +111,9 @@ impl Archive {
         records.retain(fits);
         if !records.is_empty() {
             let row = |record: &Record| format!("[\"{}\",{},{}]", record.id, record.text, json!(record.ended_at));
+            let table = &self.connect().await.context("ARCHIVE_URL")?.table;
             self.query(
-                UPSERT,
+                &upsert(table),
                 format!("[{}]", records.iter().map(row).collect::<Vec<_>>().join(",")),
             )
             .await?;
@@ -139,28 +139,44 @@ impl Archive {
     }
 
     /// Runs a statement with one parameter, and returns the first value of its answer.
-    async fn query(&self, sql: &'static str, parameter: String) -> anyhow::Result<Option<String>> {
-        let values = [parameter.into()];
-        let written = self
-            .connected()
-            .await
-            .context("ARCHIVE_URL")?
-            .write::<_, DbError>(move |tx| tx.query(sql, &values)?.first().map(|row| row.get(0)).transpose());
+    async fn query(&self, sql: &str, parameter: String) -> anyhow::Result<Option<String>> {
+        let (sql, values) = (sql.to_owned(), [parameter.into()]);
+        let db = &self.connect().await.context("ARCHIVE_URL")?.db;
+        let written = db.write(move |tx| first_text(tx, &sql, &values));
         timeout(WRITE_TIMEOUT, written)
             .await
             .context("ARCHIVE_URL: the database does not answer")?
             .context("ARCHIVE_URL")
     }
 
-    async fn connected(&self) -> anyhow::Result<&Database> {
+    async fn connect(&self) -> anyhow::Result<&Connected> {
         let _alone = self.connecting.lock().await;
-        if !self.db.initialized() {
-            let _ = self
-                .db
-                .set(Database::postgres(&self.url, SCHEMA, TABLES, self.tls.clone()).await?);
+        if !self.connected.initialized() {
+            let db = Database::postgres(&self.url, SCHEMA, TABLES, self.tls.clone()).await?;
+            let own_table =
+                "SELECT schemaname::text FROM pg_tables WHERE schemaname::text = $1 AND tablename = 'deliveries'";
+            let schema = db.read(move |tx| first_text(tx, own_table, &[SCHEMA.into()])).await?;
+            let table = format!("{}.deliveries", schema.as_deref().unwrap_or("public"));
+            let _ = self.connected.set(Connected { db, table });
         }
-        Ok(self.db.wait().await)
+        Ok(self.connected.wait().await)
     }
+}
+
+/// An order may end a second time after a backup is restored. The earlier end is kept.
+fn upsert(table: &str) -> String {
+    format!(
+        "INSERT INTO {table} AS stored (id, status, ended_at, record)
+         SELECT (item->>0)::uuid, item->1->>'status', to_timestamp((item->>2)::float8), item->1
+         FROM jsonb_array_elements($1::text::jsonb) AS items (item)
+         ON CONFLICT (id) DO UPDATE SET status = excluded.status, ended_at = excluded.ended_at, record = excluded.record
+         WHERE stored.record <> excluded.record AND excluded.ended_at <= stored.ended_at"
+    )
+}
+
+/// The first value of a query's result.
+fn first_text(tx: &mut dyn Transaction, sql: &str, values: &[jobs::db::Value]) -> Result<Option<String>, DbError> {
+    tx.query(sql, values)?.first().map(|row| row.get(0)).transpose()
 }
 
 /// Accepts only the canonical form. PostgreSQL parses other forms too, but in the KV they are different keys.
@@ -182,4 +198,65 @@ fn fits(record: &Record) -> bool {
         );
     }
     fits
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use jobs::testing::Server;
+
+    use super::*;
+
+    const ENDED_AT: f64 = 1_800_000_000.0;
+
+    /// Stores an order that ended long ago, and reads it back.
+    async fn store_and_find(url: &str) -> (Archive, String) {
+        let settings = HistoryArgs {
+            archive_url: Some(url.to_owned()),
+            ca_file: None,
+            keep_delivered_hours: None,
+        };
+        let archive = Archive::new(&settings, Arc::new(|| ENDED_AT + 1e6)).unwrap().unwrap();
+        let (id, order) = (id_at(ENDED_AT), json!({"status": "delivered"}));
+        let table = &archive.connect().await.unwrap().table;
+        let rows = json!([[id, order, ENDED_AT]]).to_string();
+        archive.query(&upsert(table), rows).await.unwrap();
+        archive.set_complete_through(id.clone()).await.unwrap();
+        assert_eq!(archive.complete_through().await.unwrap(), id);
+        assert_eq!(archive.find::<Value>(&id).await.unwrap(), Some(order));
+        (archive, id)
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_restricted_user_keeps_the_orders_in_the_schema_that_an_administrator_made() {
+        let Some(server) = Server::shared() else { return };
+        let admin = server.new_database();
+        server.administer(
+            &admin,
+            "CREATE ROLE archivist LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC;
+             CREATE SCHEMA dronedispatch_archive AUTHORIZATION archivist",
+        );
+        store_and_find(&admin.replace("//test@", "//archivist@")).await;
+        let count = "SELECT count(*) FROM dronedispatch_archive.deliveries";
+        assert_eq!(server.administer(&admin, count), "1");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn it_works_behind_pgbouncer_and_a_missing_table_is_a_neutral_500() {
+        let Some(server) = Server::shared() else { return };
+        let Some(pooler) = server.pooler("default_pool_size = 1") else {
+            return;
+        };
+        let url = pooler.url(&server.new_database());
+        let (archive, id) = store_and_find(&url).await;
+        assert_eq!(
+            server.administer(&url, "SELECT count(*) FROM deliveries"),
+            "1",
+            "it is in `public`"
+        );
+        server.administer(&url, "DROP TABLE deliveries");
+        let error = archive.find::<Value>(&id).await.unwrap_err();
+        assert!(error.status == 500 && !error.detail.contains("deliveries"), "{error}");
+    }
 }
