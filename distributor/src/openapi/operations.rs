@@ -33,7 +33,7 @@ pub(super) fn paths() -> Value {
             .done(&[])},
         "/api/v1/distribution/rules": {
             "get": Operation::new("listRules", "rules", "All rules, the first one first")
-                .json(200, "The rules", json!({"type": "object", "required": ["rules"], "properties": {"rules": {"type": "array", "items": named("Rule")}}}))
+                .json(200, "The rules", json!({"type": "object", "required": ["rules"], "properties": {"rules": {"type": "array", "items": named("ListedRule")}}}))
                 .done(&[]),
             "post": Operation::new("addRule", "rules", "Add a rule")
                 .takes(named("Rule"))
@@ -94,7 +94,7 @@ pub(super) fn paths() -> Value {
             .done(&[409, 413, 415])},
         "/api/v1/reporting/subscriptions/{subscriber_id}": {"get": Operation::new("listSubscriptions", "reports", "The subscriptions of a subscriber")
             .with(json!({"name": "subscriber_id", "in": "path", "required": true, "schema": {"type": "string", "minLength": 1}, "example": "ops"}))
-            .json(200, "The subscriptions", json!({"type": "array", "items": named("Subscription")}))
+            .json(200, "The subscriptions", json!({"type": "array", "items": named("ListedSubscription")}))
             .done(&[])},
         "/api/v1/reporting/deliver": {"post": Operation::new("deliverReport", "reports", "Make and send a report now")
             .takes(named("Demand"))

@@ -33,6 +33,7 @@ pub(super) fn all() -> Value {
         "Destinations": object(json!({"destinations": list_of(named("Destination")), "pagination": pagination()})),
         "DestinationWithSecret": destination_with_secret(),
         "Subscription": subscription(),
+        "ListedSubscription": listed("Subscription"),
         "Demand": demand(),
         "AcceptedReport": object(json!({"delivery_id": text_or_null(), "delivery_ids": list_of(text()), "report_id": text(), "status": {"const": "accepted"}})),
         "ReportDelivery": object(json!({
@@ -54,6 +55,7 @@ pub(super) fn all() -> Value {
             "metadata": {"type": "object"},
         })),
         "Rule": rule(),
+        "ListedRule": listed("Rule"),
         "Stats": stats(),
         "Person": json!({"type": "object", "required": ["data_subject"], "properties": {"data_subject": label(KEY_MAX), "after": text_or_null()},
             "description": "`after` is the `next` of the part before"}),
@@ -123,9 +125,12 @@ fn creator() -> Value {
         "description": "Customers see and receive only what is not the staff's. Staff may assign it; `unknown` changes nothing"})
 }
 
-fn stored_warnings() -> Value {
-    json!({"type": "array", "items": text(), "readOnly": true,
-        "description": "In a listing: what went wrong when it was evaluated, newest first"})
+/// A rule or subscription in a listing.
+fn listed(name: &str) -> Value {
+    json!({"allOf": [named(name), {"type": "object", "properties": {
+        "warnings": {"type": "array", "items": text(), "description": "What went wrong when it was evaluated, newest first"},
+        "warned_at": text(),
+    }}]})
 }
 
 fn without_creator() -> Value {
@@ -392,8 +397,6 @@ fn subscription() -> Value {
         "report_types": {"type": "array", "minItems": 1, "items": {"enum": ReportType::ALL.map(ReportType::name)}},
         "delivery_preferences": preferences,
         "filters": filters(),
-        "warnings": stored_warnings(),
-        "warned_at": {"type": "string", "readOnly": true},
         "creator": creator(),
         "status": {"enum": ["active", "paused"], "default": "active"},
     }, "examples": [{
@@ -416,8 +419,6 @@ fn rule() -> Value {
         "priority": {"type": "integer", "minimum": i32::MIN, "maximum": i32::MAX, "default": 0, "description": "Rules with higher numbers run first"},
         "enabled": {"type": "boolean", "default": true},
         "conditions": filters(),
-        "warnings": stored_warnings(),
-        "warned_at": {"type": "string", "readOnly": true},
         "actions": {"type": "object", "properties": {
             "drop": {"type": "boolean", "default": false},
             "destinations": {"type": "array", "items": name()},

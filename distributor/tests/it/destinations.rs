@@ -193,3 +193,24 @@ async fn a_health_check_sees_a_receiver_go_and_come() {
     assert_eq!(change(json!({ "health_check": null })).await.0, 200);
     health("unknown").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_destination_that_tests_itself_comes_to_an_end() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    let registered = distributor.register("mirror", &receiver.url(), &[]).await;
+    let path = format!("/destinations/{}", registered["destination_id"].as_str().unwrap());
+    let endpoint = format!("http://{}/api/v1{path}/test", distributor.address());
+    let change = json!({ "configuration": { "endpoint": endpoint } });
+    assert_eq!(distributor.call(Method::PUT, &path, change).await.0, 200);
+    let tested = distributor
+        .call(Method::POST, &format!("{path}/test"), json!(null))
+        .await;
+    assert_eq!(tested.0, 200);
+    let list = super::eventually("the last one fails", async || {
+        let list = distributor.get("/distribution/list").await;
+        (list["summary"]["failed_distributions"] == 1).then_some(list)
+    })
+    .await;
+    assert_eq!(list["pagination"]["total_count"], requests::chain::WEBHOOKS_MAX + 1);
+}
