@@ -83,8 +83,8 @@ impl Subscription {
         let new_id = Uuid::now_v7().to_string();
         let visible = caller.creator.visible("report_subscriptions");
         let rows = tx.query(
-            &format!("INSERT INTO report_subscriptions (id, owner, subscription_id, subscriber_id, is_listening, follows_orders, body, told_until,
-                 created_at, creator)
+            &format!("INSERT INTO report_subscriptions (id, owner, subscription_id, subscriber_id, is_listening, follows_orders,
+                 body, told_until, created_at, creator)
              VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $8, $9)
              ON CONFLICT (owner, subscription_id) DO UPDATE SET subscriber_id = excluded.subscriber_id,
                  is_listening = excluded.is_listening, follows_orders = excluded.follows_orders, body = excluded.body,
