@@ -15,6 +15,7 @@ use tower_service::Service;
 
 use crate::Options;
 use crate::error::NO_HANDSHAKE;
+use crate::watched::Watched;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Connector {
@@ -50,7 +51,7 @@ impl Connector {
         };
         let stream = stream.unwrap_or_else(|late| Err(late.into()));
         let stream = stream.map_err(|error| io::Error::other(format!("{NO_HANDSHAKE}: {error}")))?;
-        Ok(Socket(TokioIo::new(stream)))
+        Ok(Socket(TokioIo::new(Watched::new(stream))))
     }
 }
 
@@ -69,7 +70,7 @@ impl Service<Uri> for Connector {
 }
 
 /// A stream with the traits that the pool asks for.
-pub(crate) struct Socket(TokioIo<Stream>);
+pub(crate) struct Socket(TokioIo<Watched>);
 
 impl Connection for Socket {
     fn connected(&self) -> Connected {

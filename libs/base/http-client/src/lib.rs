@@ -12,6 +12,7 @@ mod connector;
 mod error;
 mod request;
 mod response;
+mod watched;
 
 use std::time::Duration;
 

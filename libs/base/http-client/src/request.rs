@@ -19,6 +19,7 @@ use url::{Position, Url};
 use crate::Client;
 use crate::error::{Error, with_causes};
 use crate::response::Response;
+use crate::watched::TlsRejection;
 
 /// Longer timeouts are cut to this, so that a deadline can be computed for `Duration::MAX` too.
 const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
@@ -120,7 +121,9 @@ impl<'a> Request<'a> {
             *request.headers_mut() = self.headers.clone();
             let answer = self.client.pool.request(request).await.map_err(|error| {
                 let cause = with_causes(std::error::Error::source(&error).unwrap_or(&error));
-                if error.is_connect() {
+                if let Some(rejection) = TlsRejection::behind(&error) {
+                    Error::Connect(rejection.to_string())
+                } else if error.is_connect() {
                     Error::Connect(cause)
                 } else {
                     Error::Broken(cause)

@@ -1,0 +1,81 @@
+//! Recognises a server that rejects a connection for the lack of TLS or of a certificate.
+//!
+//! Both show only in the first bytes after the request was written: a TLS server responds to plain HTTP with an alert, and with
+//! TLS 1.3 it checks a client's certificate after the client's handshake has ended.
+
+use std::error::Error;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use tls::Stream;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::error::NO_HANDSHAKE;
+
+/// The first bytes of a TLS alert: the record's type, and the protocol's major version.
+const ALERT: [u8; 2] = [21, 3];
+
+/// The server has closed the connection without reading a request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TlsRejection {
+    #[error("{NO_HANDSHAKE}: the server needs TLS and a client certificate; set TLS_CERT, TLS_KEY and TLS_CA")]
+    Plain,
+    #[error("{NO_HANDSHAKE}: {0}; check TLS_CERT, TLS_KEY and TLS_CA")]
+    Certificate(io::Error),
+}
+
+impl TlsRejection {
+    /// The rejection among the causes of an error.
+    pub(crate) fn behind<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
+        let mut causes = std::iter::successors(Some(error), |&error| error.source());
+        causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
+    }
+}
+
+/// A stream whose first read fails with [`TlsRejection`] if that is what the server has sent.
+pub(crate) struct Watched {
+    stream: Stream,
+    has_received: bool,
+}
+
+impl Watched {
+    pub(crate) fn new(stream: Stream) -> Self {
+        Self {
+            stream,
+            has_received: false,
+        }
+    }
+}
+
+impl AsyncRead for Watched {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let start = buf.filled().len();
+        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buf));
+        if std::mem::replace(&mut self.has_received, true) {
+            return Poll::Ready(read);
+        }
+        Poll::Ready(match read {
+            Ok(()) if buf.filled()[start..].starts_with(&ALERT) => Err(io::Error::other(TlsRejection::Plain)),
+            // This is the kind of rustls's errors.
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                Err(io::Error::other(TlsRejection::Certificate(error)))
+            }
+            read => read,
+        })
+    }
+}
+
+impl AsyncWrite for Watched {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, buf)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
