@@ -29,9 +29,9 @@ pub enum Command {
     Up(UpArgs),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Simulate(Box<dispatch_bench::Args>),
-    /// Save all keys of a running KV to a file
+    /// Save the KV, the webhooks and the workflows of a running installation to a file
     Backup(Box<operator_tools::backup::Args>),
-    /// Write a backup into an empty KV
+    /// Write a backup into an empty installation
     Restore(Box<operator_tools::backup::Args>),
     /// Measure how fast it is
     #[command(subcommand)]
@@ -90,7 +90,7 @@ pub struct UpArgs {
     #[arg(long, value_parser = etcd, value_name = "URL")]
     pub backends: Option<String>,
 
-    /// Run only the key-value store, for example to restore a backup
+    /// Run only the key-value store. The distributor and the workflow service accept a restore, and do nothing else
     #[arg(long)]
     pub kv_only: bool,
 

@@ -1,6 +1,8 @@
 //! Runs every service in one process, connected as in `compose.yml`, and stops them in an order that loses
 //! nothing.
 
+mod optional;
+
 use std::ffi::OsString;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -11,10 +13,9 @@ use access::Access;
 use anyhow::{Context, bail};
 use bus::{Bus, InProcess, Rabbit};
 use http_client::{Client, Options, Response};
-use kv_client::Kv;
+use kv_client::{Kv, RESTORE_UNFINISHED};
 use service::auth::ClientArgs;
 use service::door::DoorArgs;
-use service::net::BindError;
 use service::settings::{SettingError, is_set, try_parse_from};
 use service::{Running, Shutdown};
 use tokio::net::TcpListener;
@@ -43,7 +44,7 @@ const START_POLL: Duration = Duration::from_millis(50);
 
 /// The demo's settings where they differ from the programs' defaults, as in `compose.yml`: variable and
 /// value. The environment takes precedence.
-const DEMO: [(&str, &str); 8] = [
+const DEMO: [(&str, &str); 7] = [
     ("DRONE_TICK_SEC", "0.375"),
     ("BATTERY_PER_KM", "2"),
     ("BASE_ACTIVE", "6"),
@@ -51,17 +52,14 @@ const DEMO: [(&str, &str); 8] = [
     ("LOW_RPS", "0.2"),
     ("PEAK_SEC", "7"),
     ("ACCESS_LOG", "off"),
-    // Allow loopback targets, because `dronedispatch receive` and the user's own programs run on this machine.
-    ("ALLOW_NETS", "127.0.0.0/8,::1/128"),
 ];
-
-/// The paths below `/api/v1` that lead to the workflow service. The others lead to the distributor.
-const WORKFLOW_PATHS: [&str; 4] = ["/workflows", "/workflow-definitions", "/events", "/services"];
 
 /// Services that stop together, after the layers before them.
 struct Layer {
     stop: Shutdown,
     running: JoinSet<(&'static str, anyhow::Result<()>)>,
+    /// Whether its services close a database as their last step. It is then waited for until the whole system's deadline.
+    closes_databases: bool,
 }
 
 impl Layer {
@@ -69,6 +67,7 @@ impl Layer {
         Self {
             stop: Shutdown::new(),
             running: JoinSet::new(),
+            closes_databases: false,
         }
     }
 
@@ -93,14 +92,27 @@ impl Layer {
     }
 
     /// Stops the layer, waiting no longer than `deadline`.
-    async fn stop(mut self, deadline: Instant) {
+    async fn stop(&mut self, deadline: Instant) {
         self.stop.stop();
-        let deadline = deadline.min(Instant::now() + LAYER_STOP_WITHIN);
         while let Ok(Some(ended)) = timeout_at(deadline, self.running.join_next()).await {
             if let Ok((name, Err(error))) = ended {
                 tracing::warn!(service = name, "ended with an error: {error:#}");
             }
         }
+    }
+}
+
+/// Stops the layers from first to last. A slow one does not keep the later ones from stopping in time.
+async fn stop_layers(layers: Vec<Layer>, deadline: Instant) {
+    let mut closing = Vec::new();
+    for mut layer in layers {
+        layer.stop(deadline.min(Instant::now() + LAYER_STOP_WITHIN)).await;
+        if layer.closes_databases {
+            closing.push(layer);
+        }
+    }
+    for mut layer in closing {
+        layer.stop(deadline).await;
     }
 }
 
@@ -158,19 +170,23 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
 
     let kv_ready = format!("{kv_url}/ready");
     let mut state = until_end(&mut layers, &shutdown, answers(&client, &kv_ready)).await?;
-    if state.is_running() && args.kv_only {
-        status::say(&format!("The KV is up at {kv_url}\nCtrl-C stops it."));
-        state = until_end(&mut layers, &shutdown, std::future::pending()).await?;
+    let services = Services {
+        kv_url: &kv_urls,
+        lb_url: &lb_url,
+        bus: &bus,
+        bus_stop: &bus_stop,
+        access: &access,
+    };
+    if state.is_running() && !args.kv_only && is_half_restored(&client, &kv_url).await {
+        state = SystemState::HalfRestored;
     }
-    if state.is_running() {
-        // The new layers come first, because layers are stopped from first to last.
-        let services = Services {
-            kv_url: &kv_urls,
-            lb_url: &lb_url,
-            bus: &bus,
-            bus_stop: &bus_stop,
-            access: &access,
-        };
+    // New layers come first, because layers are stopped from first to last.
+    if state.is_running() && args.kv_only {
+        let (layer, addresses) = services.start_for_restore(args, listeners.rest)?;
+        layers.insert(0, layer);
+        status::say(&format!("The KV is up at {kv_url}\n{addresses}Ctrl-C stops it."));
+        state = until_end(&mut layers, &shutdown, std::future::pending()).await?;
+    } else if state.is_running() {
         let started = services.start(args, listeners.rest, board.as_mut()).await?;
         let kv = std::mem::replace(&mut layers, started);
         layers.extend(kv);
@@ -191,9 +207,7 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         let _ = show.await;
     }
     let deadline = Instant::now() + STOP_WITHIN;
-    for layer in layers {
-        layer.stop(deadline).await;
-    }
+    stop_layers(layers, deadline).await;
     bus_stop.stop();
     if let Some(rabbit) = rabbit {
         // The broker delivers unacknowledged messages again.
@@ -202,8 +216,17 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
     match state {
         SystemState::ServiceEnded(name, Ok(())) => bail!("{name} ended by itself"),
         SystemState::ServiceEnded(name, Err(error)) => Err(error.context(format!("{name} failed"))),
+        SystemState::HalfRestored => bail!(
+            "the KV holds only a part of a backup: start with --kv-only, and run `dronedispatch restore` again to finish it"
+        ),
         SystemState::Running | SystemState::StopRequested => Ok(()),
     }
+}
+
+/// Whether a restore is unfinished. This only gives the clearer message: the services check it themselves, also after a failure here.
+async fn is_half_restored(client: &Client, kv_url: &str) -> bool {
+    let response = client.get(format!("{kv_url}/kv/{RESTORE_UNFINISHED}")).send().await;
+    response.and_then(Response::success).is_ok()
 }
 
 /// What `CHAOS=1` adds: a switch for each service, and the port that controls them.
@@ -353,99 +376,6 @@ impl Services<'_> {
         Ok((FLAG, kv_url.into(), bus))
     }
 
-    fn distributor_settings(&self, args: &UpArgs) -> anyhow::Result<distributor::Config> {
-        let file = |name: &str| args.data_dir.join(name).into_os_string();
-        let mut config: distributor::Config = settings(
-            "distributor",
-            [
-                ("--kv-url", self.kv_url.into()),
-                ("--db-file", file("distributor.db")),
-                ("--secrets-key-file", file("distributor.key")),
-            ],
-        )?;
-        config.door = door(args, None);
-        Ok(config)
-    }
-
-    fn workflow_settings(
-        &self,
-        args: &UpArgs,
-        distributor: Option<&str>,
-        own: &str,
-    ) -> anyhow::Result<workflow::Config> {
-        // Services that call back have no certificate, and only lb lets them in without one.
-        let own = if self.access.tls().is_mutual() {
-            self.lb_url
-        } else {
-            own
-        };
-        let mut services = vec![format!("gateway={}", self.lb_url), format!("workflow={own}/api/v1")];
-        services.extend(distributor.map(|url| format!("distributor={url}/api/v1")));
-        let file = args.data_dir.join("workflow.db").into_os_string();
-        let mut config: workflow::Config =
-            settings("workflow", [("--db-file", file), ("--kv-url", self.kv_url.into())])?;
-        // Services that the user configured take precedence, because the first entry for a name wins.
-        config.services.extend(services);
-        config.door = door(args, None);
-        Ok(config)
-    }
-
-    /// Starts the optional services, unless their ports are taken. Returns lb's routes to them.
-    fn start_optional(
-        &self,
-        args: &UpArgs,
-        distributor: Result<TcpListener, BindError>,
-        workflow: Result<TcpListener, BindError>,
-    ) -> anyhow::Result<(Layer, Vec<lb::PathRoute>)> {
-        let (mut layer, mut routes) = (Layer::new(), Vec::new());
-        let mut lead = |prefix: &str, url: &str| -> anyhow::Result<()> {
-            let route = lb::PathRoute::parse(&format!("/api/v1{prefix}={url}"));
-            routes.push(route.map_err(anyhow::Error::msg)?);
-            Ok(())
-        };
-        let say = |name: &str, error: BindError| {
-            status::say_error(&format!(
-                "{:#}; the system runs without the {name}",
-                anyhow::Error::from(error)
-            ));
-        };
-        let mut distributor_url = None;
-        match distributor {
-            Ok(listener) => {
-                let url = url(&listener)?;
-                lead("", &url)?;
-                let config = self.distributor_settings(args)?;
-                layer.start("distributor", |stop| {
-                    Box::pin(without_failing(
-                        "distributor",
-                        distributor::run(config, listener, stop.clone()),
-                        stop,
-                    ))
-                });
-                distributor_url = Some(url);
-            }
-            Err(error) => say("distributor", error),
-        }
-        match workflow {
-            Ok(listener) => {
-                let url = url(&listener)?;
-                for prefix in WORKFLOW_PATHS {
-                    lead(prefix, &url)?;
-                }
-                let config = self.workflow_settings(args, distributor_url.as_deref(), &url)?;
-                layer.start("workflow", |stop| {
-                    Box::pin(without_failing(
-                        "workflow",
-                        workflow::run(config, listener, stop.clone()),
-                        stop,
-                    ))
-                });
-            }
-            Err(error) => say("workflow service", error),
-        }
-        Ok((layer, routes))
-    }
-
     /// Starts everything but the KV. Returns the layers in the order in which they stop: clients before the
     /// services that they call.
     async fn start(
@@ -547,15 +477,6 @@ impl Services<'_> {
     }
 }
 
-/// Runs a service that the others can do without. If it fails, a message says so, and the system goes on.
-async fn without_failing(name: &str, service: Running, stop: Shutdown) -> anyhow::Result<()> {
-    if let Err(error) = service.await {
-        status::say_error(&format!("{name}: {error:#}; the system runs without it"));
-        stop.stopped().await;
-    }
-    Ok(())
-}
-
 /// A service's settings. In order of precedence: `fixed`, the environment, the demo's values, the service's
 /// defaults.
 fn settings<C, const N: usize>(service: &str, fixed: [(&str, OsString); N]) -> Result<C, SettingError>
@@ -591,6 +512,8 @@ enum SystemState {
     Running,
     /// By Ctrl-C or a signal.
     StopRequested,
+    /// The KV holds only a part of a backup.
+    HalfRestored,
     /// A service ended by itself.
     ServiceEnded(&'static str, anyhow::Result<()>),
 }

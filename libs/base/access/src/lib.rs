@@ -165,12 +165,12 @@ impl Access {
         &self.credentials.tls
     }
 
-    /// A client of the KV with these credentials.
+    /// A client of the KV with these credentials. It treats a half-restored KV as unavailable.
     ///
     /// # Errors
     /// The URL cannot be used.
     pub fn kv(&self, url: &str, options: Options) -> Result<Kv, KvError> {
-        Kv::with_credentials(url, options, &self.credentials)
+        Kv::with_credentials(url, options, &self.credentials).map(Kv::unless_half_restored)
     }
 
     /// An `Authorization` value with the derived key of `name` for `tenant`; `None` in an open installation.

@@ -2,7 +2,7 @@
 //!
 //! - [`doctor`]: finds problems and says what to do.
 //! - [`keys`]: API keys. [`audit`]: the audit log. [`certs`]: certificates for TLS between services.
-//! - [`kv`]: the KV from the command line. [`backup`]: all its keys to a file, and back.
+//! - [`kv`]: the KV from the command line. [`backup`]: a whole installation to a file, and back.
 //! - [`slo`]: checks service level objectives. [`slo_watch`]: requests, errors and percentiles per interval.
 //! - [`receive`]: a receiver of webhooks.
 //! - [`workflow`]: starts and watches workflows.

@@ -1,25 +1,43 @@
-//! The file of a backup: JSON Lines. A header, one line for each key, and a trailer with their count and checksum.
+//! The file of a backup: JSON Lines.
+//!
+//! A header, the services' rows in pages, one line for each key, and a trailer with the count of the keys and a checksum. A file without
+//! rows has format 1, which older programs read too. With rows it has format 2, and the checksum includes the header.
 
+use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::path::Path;
+use std::io::{BufRead as _, BufReader, Read as _, Seek as _};
 
 use anyhow::{Context as _, bail, ensure};
 use kv_api::ExportItem;
 use serde::{Deserialize, Serialize};
-use service::files::NewFile;
+use snapshot::Service;
+use snapshot::protocol::{BackupId, PAGE_MAX_BYTES, Page};
 
-const FORMAT: u32 = 1;
-/// Twice the largest value that a kvfront can be set to take.
-const LINE_MAX_BYTES: u64 = 8 << 20;
+use super::contents::Contents;
 
-#[derive(Serialize, Deserialize)]
+const KEYS_ONLY: u32 = 1;
+const WITH_SERVICES: u32 = 2;
+/// A page with room for its service's name. Keys are far smaller.
+const LINE_MAX_BYTES: u64 = PAGE_MAX_BYTES as u64 + 1_024;
+/// How a [`ServicePage`] begins.
+const PAGE_START: &[u8] = b"{\"service\":";
+
+#[derive(Debug, Serialize, Deserialize)]
 struct Header {
     dronedispatch_backup: u32,
     begun_at_ms: u64,
+    /// The version of each service's tables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    services: BTreeMap<Service, usize>,
 }
 
-/// The count of the keys, and the CRC-32 of their lines without line ends.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ServicePage {
+    pub(super) service: Service,
+    pub(super) page: Page,
+}
+
+/// The count of the keys, and the CRC-32 of the lines without their ends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Trailer {
     pub(super) keys: u64,
@@ -30,97 +48,157 @@ impl Trailer {
     fn add(&mut self, line: &[u8]) {
         let mut hasher = crc32fast::Hasher::new_with_initial(self.crc32);
         hasher.update(line);
-        (self.keys, self.crc32) = (self.keys + 1, hasher.finalize());
+        self.crc32 = hasher.finalize();
     }
 }
 
-pub(super) struct Writer {
-    new: NewFile,
+/// Makes the text of a backup, piece by piece.
+#[derive(Default)]
+pub(super) struct Encoder {
     trailer: Trailer,
+    contents: Contents,
 }
 
-impl Writer {
-    /// An older backup at `path` stays until the new one is complete.
-    pub(super) fn create(path: &Path) -> anyhow::Result<Self> {
-        if let Ok(old) = path.metadata() {
-            ensure!(
-                old.is_file() && (old.len() == 0 || Reader::open(path).is_ok()),
-                "it exists and is no backup; expected a new name, or that of an older backup"
-            );
-        }
-        let mut new = NewFile::create(path)?;
-        let header = Header {
-            dronedispatch_backup: FORMAT,
+impl Encoder {
+    pub(super) fn header(&mut self, services: BTreeMap<Service, usize>) -> anyhow::Result<String> {
+        let format = if services.is_empty() { KEYS_ONLY } else { WITH_SERVICES };
+        let line = serde_json::to_string(&Header {
+            dronedispatch_backup: format,
             begun_at_ms: service::clock::system_clock()(),
-        };
-        writeln!(new.file, "{}", serde_json::to_string(&header)?)?;
-        Ok(Self {
-            new,
-            trailer: Trailer::default(),
-        })
+            services,
+        })?;
+        if format == WITH_SERVICES {
+            self.trailer.add(line.as_bytes());
+        }
+        Ok(line + "\n")
     }
 
-    pub(super) fn add(&mut self, items: &[ExportItem]) -> anyhow::Result<()> {
+    pub(super) fn page(&mut self, page: &ServicePage) -> anyhow::Result<String> {
+        let line = serde_json::to_string(page)?;
+        self.trailer.add(line.as_bytes());
+        self.contents.add_rows(page.service, page.page.rows.len());
+        Ok(line + "\n")
+    }
+
+    pub(super) fn keys(&mut self, items: &[ExportItem]) -> anyhow::Result<String> {
         let mut lines = String::new();
         for item in items {
             // Replacing line breaks is safe: JSON allows them only between tokens.
             let line = serde_json::to_string(item)?.replace('\n', " ");
             self.trailer.add(line.as_bytes());
+            self.trailer.keys += 1;
+            self.contents.add_key(&item.key);
             lines.extend([&line, "\n"]);
         }
-        Ok(self.new.file.write_all(lines.as_bytes())?)
+        Ok(lines)
     }
 
-    pub(super) fn finish(mut self) -> anyhow::Result<()> {
-        writeln!(self.new.file, "{}", serde_json::to_string(&self.trailer)?)?;
-        Ok(self.new.finish()?)
+    /// The last line, and what the backup holds.
+    pub(super) fn finish(self) -> anyhow::Result<(String, Contents)> {
+        Ok((serde_json::to_string(&self.trailer)? + "\n", self.contents))
     }
 }
 
-pub(super) struct Reader {
-    file: BufReader<File>,
+/// A file that is complete and unchanged.
+pub(super) struct Backup {
+    file: File,
+    header: Header,
+    pub(super) trailer: Trailer,
+    pub(super) contents: Contents,
+}
+
+impl Backup {
+    /// Reads the whole file.
+    pub(super) fn verify(file: File) -> anyhow::Result<Self> {
+        let (mut reader, header) = Reader::open(&file)?;
+        let mut contents = Contents::default();
+        while let Some(entry) = reader.next()? {
+            match entry {
+                Entry::Key(item) => contents.add_key(&item.key),
+                Entry::Page(ServicePage { service, page }) => contents.add_rows(service, page.rows.len()),
+            }
+        }
+        let trailer = reader.counted;
+        Ok(Self {
+            file,
+            header,
+            trailer,
+            contents,
+        })
+    }
+
+    pub(super) fn id(&self) -> BackupId {
+        BackupId(format!("{}-{:08x}", self.header.begun_at_ms, self.trailer.crc32))
+    }
+
+    /// The services that have rows here, with the versions of their tables.
+    pub(super) fn services(&self) -> &BTreeMap<Service, usize> {
+        &self.header.services
+    }
+
+    /// Reads it again from its start. Readers share their position, so only one can be used at a time.
+    pub(super) fn read(&self) -> anyhow::Result<Reader<'_>> {
+        Ok(Reader::open(&self.file)?.0)
+    }
+}
+
+pub(super) enum Entry {
+    Key(ExportItem),
+    Page(ServicePage),
+}
+
+pub(super) struct Reader<'a> {
+    file: BufReader<&'a File>,
     counted: Trailer,
+    lines: u64,
     has_ended: bool,
 }
 
-impl Reader {
-    pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
-        ensure!(path.metadata()?.is_file(), "it is no regular file");
+/// Whether a file begins like a backup that this program reads.
+pub(super) fn has_header(file: &File) -> bool {
+    Reader::open(file).is_ok()
+}
+
+impl<'a> Reader<'a> {
+    fn open(mut file: &'a File) -> anyhow::Result<(Self, Header)> {
+        #[derive(Deserialize)]
+        struct Format {
+            dronedispatch_backup: u32,
+        }
+        file.rewind()?;
         let mut reader = Self {
-            file: BufReader::new(File::open(path)?),
+            file: BufReader::new(file),
             counted: Trailer::default(),
+            lines: 0,
             has_ended: false,
         };
         let line = reader.line()?;
-        match serde_json::from_slice(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line)) {
-            Ok(Header {
-                dronedispatch_backup: FORMAT,
-                ..
-            }) => Ok(reader),
-            Ok(header) => bail!(
-                "it has format {}, and this program reads {FORMAT}; use a newer program",
-                header.dronedispatch_backup
-            ),
+        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
+        match serde_json::from_slice(line).map(|format: Format| format.dronedispatch_backup) {
+            Ok(KEYS_ONLY) => {}
+            Ok(WITH_SERVICES) => reader.counted.add(line),
+            Ok(format) => bail!("it has format {format}, and this program reads 1 and 2; use a newer program"),
             Err(_) => bail!("it is no backup; expected a file of `dronedispatch backup`, not compressed"),
         }
+        let header = serde_json::from_slice(line).context("it is damaged in line 1")?;
+        Ok((reader, header))
     }
 
-    /// Reads the whole file, and fails unless it is complete and unchanged.
-    pub(super) fn verify(path: &Path) -> anyhow::Result<Trailer> {
-        let mut reader = Self::open(path)?;
-        while reader.next()?.is_some() {}
-        Ok(reader.counted)
-    }
-
-    /// The next key; `None` after the last one.
-    pub(super) fn next(&mut self) -> anyhow::Result<Option<ExportItem>> {
+    /// The next key or page; `None` after the last one.
+    pub(super) fn next(&mut self) -> anyhow::Result<Option<Entry>> {
         if self.has_ended {
             return Ok(None);
         }
-        let (line, number) = (self.line()?, self.counted.keys + 2);
-        if let Ok(item) = serde_json::from_slice(&line) {
+        let (line, number) = (self.line()?, self.lines);
+        let entry = if line.starts_with(PAGE_START) {
+            serde_json::from_slice(&line).map(Entry::Page)
+        } else {
+            serde_json::from_slice(&line).map(Entry::Key)
+        };
+        if let Ok(entry) = entry {
             self.counted.add(&line);
-            return Ok(Some(item));
+            self.counted.keys += u64::from(matches!(entry, Entry::Key(_)));
+            return Ok(Some(entry));
         }
         let trailer: Trailer = serde_json::from_slice(&line)
             .ok()
@@ -137,59 +215,76 @@ impl Reader {
         Ok(None)
     }
 
+    /// The next key; `None` after the last one.
+    pub(super) fn next_key(&mut self) -> anyhow::Result<Option<ExportItem>> {
+        while let Some(entry) = self.next()? {
+            if let Entry::Key(item) = entry {
+                return Ok(Some(item));
+            }
+        }
+        Ok(None)
+    }
+
     fn line(&mut self) -> std::io::Result<Vec<u8>> {
         let mut line = Vec::new();
         (&mut self.file).take(LINE_MAX_BYTES).read_until(b'\n', &mut line)?;
         line.truncate(line.trim_ascii_end().len());
+        self.lines += 1;
         Ok(line)
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use std::io::Write as _;
+
+    use snapshot::protocol::Cell;
+
     use super::*;
 
-    fn written(path: &Path) -> String {
-        let item = serde_json::from_str("{\"key\":\"a\\nb\",\"value\":[1.50,\r\n2],\"fence\":7}").unwrap();
-        let mut writer = Writer::create(path).unwrap();
-        writer.add(&[item]).unwrap();
-        writer.finish().unwrap();
-        std::fs::read_to_string(path).unwrap()
+    /// The text of a backup with these keys, and a row for each service.
+    pub(in crate::backup) fn encoded(items: &[ExportItem], services: &[Service]) -> String {
+        let mut encoder = Encoder::default();
+        let versions = services.iter().map(|service| (*service, 3)).collect();
+        let mut text = encoder.header(versions).unwrap();
+        for &service in services {
+            let page = Page {
+                table: "notes".to_owned(),
+                columns: vec!["text".to_owned()],
+                rows: vec![vec![Cell::Text("a\nrow".to_owned())]],
+            };
+            text += &encoder.page(&ServicePage { service, page }).unwrap();
+        }
+        text += &encoder.keys(items).unwrap();
+        text + &encoder.finish().unwrap().0
+    }
+
+    pub(in crate::backup) fn verified(text: &str) -> anyhow::Result<Backup> {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+        Backup::verify(file)
     }
 
     #[test]
     fn only_a_whole_and_unchanged_file_is_accepted() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let text = written(file.path());
-        let is_accepted = |text: &str| {
-            std::fs::write(&file, text).unwrap();
-            Reader::verify(file.path()).is_ok()
-        };
-        assert!(is_accepted(&text) && is_accepted(&format!("\u{feff}{}", text.replace('\n', "\r\n"))));
-        assert!((0..text.len() - 1).all(|length| !is_accepted(&text[..length])));
-        for changed in [
-            text.replace("1.50", "1.51"),
-            text.repeat(2),
-            text.replace("backup\":1", "backup\":2"),
-        ] {
-            assert!(!is_accepted(&changed), "{changed}");
+        let items = [serde_json::from_str("{\"key\":\"a\\nb\",\"value\":[1.50,\r\n2],\"fence\":7}").unwrap()];
+        let is_accepted = |text: &str| verified(text).is_ok();
+        for (services, format) in [(&[][..], 1), (&Service::ALL[..], 2)] {
+            let text = encoded(&items, services);
+            assert!(text.starts_with(&format!("{{\"dronedispatch_backup\":{format},")));
+            assert_eq!(verified(&text).unwrap().contents.rows.len(), services.len());
+            assert!(is_accepted(&format!("\u{feff}{}", text.replace('\n', "\r\n"))));
+            assert!((0..text.len() - 1).all(|length| !is_accepted(&text[..length])));
+            for changed in [
+                text.replace("1.50", "1.51"),
+                text.replace("nrow", "nrox"),
+                text.replace("\"workflow\":3", "\"workflow\":2"),
+                text.repeat(2),
+                text.replace(&format!("backup\":{format}"), &format!("backup\":{}", format + 1)),
+                text.replace(&format!("backup\":{format}"), &format!("backup\":{}", format - 1)),
+            ] {
+                assert!(changed == text || !is_accepted(&changed), "{changed}");
+            }
         }
-    }
-
-    #[test]
-    fn an_unfinished_backup_replaces_nothing_and_other_files_are_never_replaced() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("backup");
-        let text = written(&path);
-        drop(Writer::create(&path).unwrap());
-        assert_eq!(
-            (
-                std::fs::read_to_string(&path).unwrap(),
-                folder.path().read_dir().unwrap().count()
-            ),
-            (text, 1)
-        );
-        std::fs::write(&path, "notes").unwrap();
-        assert!(Writer::create(&path).is_err());
     }
 }

@@ -1,17 +1,26 @@
-//! `dronedispatch backup` and `restore`: all keys of a running KV to a file, and back. `file` has the format.
+//! `dronedispatch backup` and `restore`: the KV, the webhooks and the workflows of a running installation to a file, and back.
+//!
+//! - `save` and `restore` are the commands. `keys` writes the KV's part of a restore.
+//! - `services` finds the two services that have a database.
+//! - `file` has the format, `contents` says what a file holds, and `streams` opens files and pipes.
 
+mod contents;
 mod file;
+mod keys;
 mod restore;
+mod save;
+mod services;
+mod streams;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use domain::keys::{BACKUP_RUNNING, REMOVED_DELIVERIES};
-use kv_client::{Kv, KvError, Options, PutOptions};
-use serde::de::IgnoredAny;
+use http_client::Credentials;
+use kv_client::{Kv, KvError, Options};
 use service::auth::ClientArgs;
+use snapshot::Service;
 
 use crate::keys::SecretSource;
 use crate::ports::{self, PortBase};
@@ -19,7 +28,7 @@ use crate::{ended, run, screen};
 
 /// How long one page or batch may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the KV may be away before the command gives up.
+/// How long the KV or a service may be down before the command gives up.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
@@ -27,12 +36,28 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 /// The settings of both commands.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The backup
+    /// The backup; `-` is standard output for `backup`, and standard input for `restore`
     file: PathBuf,
 
     /// kvfront, http://host:port; several are separated by commas. By default the one on this machine
     #[arg(long, env = "KV_URL", value_name = "URL")]
     url: Option<String>,
+
+    /// lb, which routes to the distributor and the workflow service. By default they are looked for on kvfront's machine
+    #[arg(long, env = "LB_URL", value_name = "URL")]
+    lb_url: Option<String>,
+
+    /// The distributor, http://host:port, if lb is not to be used
+    #[arg(long, value_name = "URL")]
+    distributor_url: Option<String>,
+
+    /// The workflow service, likewise
+    #[arg(long, value_name = "URL")]
+    workflow_url: Option<String>,
+
+    /// Exactly these parts, separated by commas. By default `backup` saves those that it finds, and `restore` all that the file has
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "PART")]
+    parts: Option<Vec<Part>>,
 
     #[command(flatten)]
     port_base: PortBase,
@@ -44,24 +69,53 @@ pub struct Args {
     client: ClientArgs,
 }
 
+/// A part of an installation that stores something.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Part {
+    /// Orders, drones, API keys, the audit log and your own keys
+    Kv,
+    /// Webhooks and reports
+    Distributor,
+    /// Workflows
+    Workflow,
+}
+
+impl From<Service> for Part {
+    fn from(service: Service) -> Self {
+        match service {
+            Service::Distributor => Self::Distributor,
+            Service::Workflow => Self::Workflow,
+        }
+    }
+}
+
 impl Args {
-    async fn connect(&self) -> anyhow::Result<Kv> {
-        let url = self.port_base.url(self.url.as_deref(), ports::KVFRONT)?;
+    fn includes(&self, part: impl Into<Part>) -> bool {
+        self.parts.as_ref().is_none_or(|parts| parts.contains(&part.into()))
+    }
+
+    fn kv_url(&self) -> anyhow::Result<String> {
+        self.port_base.url(self.url.as_deref(), ports::KVFRONT)
+    }
+
+    fn credentials(&self, urls: &str) -> anyhow::Result<Credentials> {
         let mut credentials = self.client.credentials()?;
-        let authorized = self.source.authorize(&url, &mut credentials);
+        let authorized = self.source.authorize(urls, &mut credentials);
         // A missing secret is an error only if one was specified, because an open installation has none.
         if self.source.is_given() {
             authorized?;
         }
-        let kv = Kv::with_credentials(
-            &url,
-            Options {
-                request_timeout: REQUEST_TIMEOUT,
-                ..Options::default()
-            },
-            &credentials,
-        )?;
-        // A wrong address is reported at once, and not waited for like an outage.
+        Ok(credentials)
+    }
+
+    async fn connect(&self) -> anyhow::Result<Kv> {
+        let url = self.kv_url()?;
+        let options = Options {
+            request_timeout: REQUEST_TIMEOUT,
+            ..Options::default()
+        };
+        let kv = Kv::with_credentials(&url, options, &self.credentials(&url)?)?;
+        // A wrong address or a missing certificate is reported at once, and not waited for like an outage.
         match kv.healthy().await {
             Err(error @ KvError::Unreachable { .. }) => Err(error).context("KV_URL (--url)"),
             _ => Ok(kv),
@@ -72,7 +126,7 @@ impl Args {
 /// The command `backup`.
 #[must_use]
 pub fn backup(args: &Args) -> ExitCode {
-    interruptible(save(args), "interrupted; no backup was written")
+    interruptible(save::run(args), "interrupted; no backup was written")
 }
 
 /// The command `restore`.
@@ -84,52 +138,34 @@ pub fn restore(args: &Args) -> ExitCode {
     )
 }
 
-fn interruptible(work: impl Future<Output = anyhow::Result<String>>, interrupted: &'static str) -> ExitCode {
+fn interruptible(work: impl Future<Output = anyhow::Result<()>>, interrupted: &'static str) -> ExitCode {
     let done = run(async |shutdown| {
-        let summary = shutdown
-            .token()
-            .run_until_cancelled(work)
-            .await
-            .context(interrupted)??;
-        screen::answer(&format!("{summary}\n"))?;
+        let token = shutdown.token();
+        token.run_until_cancelled(Box::pin(work)).await.context(interrupted)??;
         Ok(0)
     });
     ended(done, 1)
 }
 
-async fn save(args: &Args) -> anyhow::Result<String> {
-    let cannot_write = || format!("cannot write {:?}", args.file);
-    let kv = args.connect().await?;
-    let mut writer = file::Writer::create(&args.file).with_context(cannot_write)?;
-    let (mut progress, mut next) = (Progress::start(), Some(String::new()));
-    let removes_orders = patiently(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES)).await?.is_some();
-    while let Some(after) = next {
-        if removes_orders {
-            // A failure is ignored: a KV that accepts no writes cannot remove orders either, and the backup must still run.
-            let _ = kv
-                .put_with(
-                    BACKUP_RUNNING,
-                    &true,
-                    PutOptions {
-                        ttl: Some(REQUEST_TIMEOUT),
-                        fence: None,
-                    },
-                )
-                .await;
-        }
-        let mut page = patiently(|| kv.export(&after)).await?;
-        page.items
-            .retain(|item| !(removes_orders && item.key == BACKUP_RUNNING));
-        writer.add(&page.items).with_context(cannot_write)?;
-        progress.add(page.items.len());
-        next = page.next;
-    }
-    writer.finish().with_context(cannot_write)?;
-    Ok(format!("saved {progress}"))
+/// An error after which a call may be worth repeating.
+trait Outage {
+    fn is_outage(&self) -> bool;
 }
 
-/// Retries a call while the KV is unavailable.
-async fn patiently<T, Call: Future<Output = Result<T, KvError>>>(call: impl Fn() -> Call) -> Result<T, KvError> {
+impl Outage for KvError {
+    fn is_outage(&self) -> bool {
+        Self::is_outage(self)
+    }
+}
+
+impl Outage for snapshot::client::Error {
+    fn is_outage(&self) -> bool {
+        Self::is_outage(self)
+    }
+}
+
+/// Retries a call during an outage.
+async fn with_retries<T, E: Outage, Call: Future<Output = Result<T, E>>>(call: impl Fn() -> Call) -> Result<T, E> {
     let begun = Instant::now();
     loop {
         match call().await {
@@ -139,9 +175,10 @@ async fn patiently<T, Call: Future<Output = Result<T, KvError>>>(call: impl Fn()
     }
 }
 
-/// Counts keys, and shows the count now and then.
+/// Counts keys and rows, and shows the counts now and then.
 struct Progress {
-    keys: usize,
+    keys: u64,
+    rows: u64,
     begun: Instant,
     shown: Instant,
 }
@@ -150,13 +187,15 @@ impl Progress {
     fn start() -> Self {
         Self {
             keys: 0,
+            rows: 0,
             begun: Instant::now(),
             shown: Instant::now(),
         }
     }
 
-    fn add(&mut self, keys: usize) {
-        self.keys += keys;
+    fn add(&mut self, keys: usize, rows: usize) {
+        self.keys += keys as u64;
+        self.rows += rows as u64;
         if self.shown.elapsed() >= PROGRESS_EVERY {
             self.shown = Instant::now();
             screen::complain(&format!("so far {self}"));
@@ -166,6 +205,10 @@ impl Progress {
 
 impl std::fmt::Display for Progress {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} keys in {:.1} s", self.keys, self.begun.elapsed().as_secs_f64())
+        write!(f, "{} keys", self.keys)?;
+        if self.rows > 0 {
+            write!(f, " and {} rows", self.rows)?;
+        }
+        write!(f, " in {:.1} s", self.begun.elapsed().as_secs_f64())
     }
 }

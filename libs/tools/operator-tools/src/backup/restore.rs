@@ -1,134 +1,202 @@
-//! Writes a backup into an empty KV.
+//! The command `restore`.
+//!
+//! It first checks the file and every part, so that it changes nothing if one of them does not fit. Then it marks all parts as
+//! unfinished, which keeps the services from running on them, writes the data, and removes the marks.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use access::{AUDIT_PREFIX, AUTH_PREFIX, REVISION};
-use anyhow::{Context as _, bail, ensure};
-use domain::delivery::{DeliveryStatus, OpenEntry};
-use domain::keys;
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use kv_api::{ExportItem, MAX_SCAN_LIMIT};
-use kv_client::{BatchOp, Kv, KvError, OpResult, key_of, op};
+use anyhow::{Context as _, ensure};
+use http_client::{Options, StatusCode};
 use serde::Deserialize;
-use serde::de::IgnoredAny;
+use snapshot::Service;
+use snapshot::client::Client;
+use snapshot::protocol::{Begin, Finish, Rows};
 
-use super::file::{Reader, Trailer};
-use super::{Args, Progress, patiently};
+use super::file::{Backup, Entry, ServicePage};
+use super::keys::KvRestore;
+use super::streams::open_input;
+use super::{Args, Part, Progress, REQUEST_TIMEOUT, with_retries};
+use crate::screen;
 
-/// Holds the backup's trailer until the restore is complete. So the same backup may be restored again after an interruption.
-const UNFINISHED: &str = "restore:unfinished";
-const BATCH_KEYS: usize = 500;
-const BATCH_BYTES: usize = 1 << 20;
-const PARALLEL_BATCHES: usize = 4;
+const HOW_TO_START: &str =
+    "start it with FOR_RESTORE=1, as `dronedispatch --kv-only` does, or leave it out with `--parts`";
 
-pub(super) async fn run(args: &Args) -> anyhow::Result<String> {
-    let mut progress = Progress::start();
-    let trailer = Reader::verify(&args.file).with_context(|| format!("nothing was restored from {:?}", args.file))?;
-    let kv = &args.connect().await?;
-    match patiently(|| kv.get::<Trailer>(UNFINISHED)).await? {
-        Some(begun) => ensure!(
-            begun.value == trailer,
-            "the KV has a part of another backup; finish that restore, or begin with empty disks"
-        ),
-        None => check_empty(kv).await?,
-    }
-    patiently(|| kv.put(UNFINISHED, &trailer)).await?;
-
-    let mut reader = Reader::open(&args.file)?;
-    let batches = stream::iter(std::iter::from_fn(|| next_batch(&mut reader).transpose()));
-    let write_all = async |batch: anyhow::Result<Vec<ExportItem>>| {
-        let batch = batch?;
-        anyhow::Ok(patiently(|| write(kv, &batch)).await?)
-    };
-    let mut written = batches.map(write_all).buffer_unordered(PARALLEL_BATCHES);
-    while let Some(keys) = written
-        .try_next()
-        .await
-        .context("the restore is incomplete; mend the cause and run it again")?
-    {
-        progress.add(keys);
-    }
-
-    // Running servers read the API keys again when this key is written.
-    if let Some(revision) = patiently(|| kv.get::<serde_json::Value>(REVISION)).await? {
-        patiently(|| kv.put(REVISION, &revision.value)).await?;
-    }
-    patiently(|| kv.delete(UNFINISHED)).await?;
-    Ok(match trailer.keys.saturating_sub(progress.keys as u64) {
-        0 => format!("restored {progress}"),
-        expired => format!("restored {progress}; {expired} more had expired since the backup"),
-    })
+/// The parts that will be written.
+struct Plan {
+    backup: Backup,
+    kv: Option<KvRestore>,
+    services: BTreeMap<Service, Client>,
 }
 
-/// API keys and the audit log do not count: a closed KV writes them by itself.
-async fn check_empty(kv: &Kv) -> anyhow::Result<()> {
-    let mut next = Some(String::new());
-    while let Some(after) = next {
-        let page = patiently(|| kv.scan::<IgnoredAny>("", Some(&after), MAX_SCAN_LIMIT, false)).await?;
-        let is_data = |key: &&str| !key.starts_with(AUTH_PREFIX) && !key.starts_with(AUDIT_PREFIX);
-        if let Some(key) = page.items.iter().map(key_of).find(is_data) {
-            bail!(
-                "nothing was restored: the KV has the key {key:?}; expected an empty one. Start only the KV, with empty disks: \
-                 `dronedispatch --kv-only`, or `docker compose up -d kvfront`"
-            );
-        }
-        next = page.next;
+pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
+    let mut progress = Progress::start();
+    let plan = Plan::check(args).await;
+    let mut plan = plan.with_context(|| format!("nothing was restored from {:?}", args.file))?;
+    let written = plan.write(&mut progress).await;
+    written.context("the restore is incomplete; fix the cause and run it again")?;
+
+    let skipped = plan.kv.as_ref().map(KvRestore::skipped).unwrap_or_default();
+    screen::answer(&format!("restored {progress}{skipped}\n"))?;
+    screen::complain(&plan.backup.contents.not_included());
+    if plan.kv.is_some()
+        && let Err(error) = check_api_keys(args, &plan.backup).await
+    {
+        screen::complain(&format!("warning: {error:#}"));
+    }
+    if !plan.services.is_empty() {
+        screen::complain("Start everything as usual, without FOR_RESTORE or --kv-only.");
     }
     Ok(())
 }
 
-fn next_batch(reader: &mut Reader) -> anyhow::Result<Option<Vec<ExportItem>>> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
-    while batch.len() < BATCH_KEYS
-        && bytes < BATCH_BYTES
-        && let Some(item) = reader.next()?
+impl Plan {
+    async fn check(args: &Args) -> anyhow::Result<Self> {
+        let backup = Backup::verify(open_input(&args.file).await?)?;
+        let kv = if args.includes(Part::Kv) {
+            Some(KvRestore::check(args.connect().await?, backup.trailer).await?)
+        } else {
+            None
+        };
+        let mut services = BTreeMap::new();
+        for service in Service::ALL {
+            match backup.services().get(&service) {
+                Some(version) if args.includes(service) => {
+                    let client = check_service(args, &backup, service, *version).await?;
+                    services.extend(client.map(|client| (service, client)));
+                }
+                Some(_) => screen::complain(&format!("note: `--parts` leaves out the data of the {service} service")),
+                None if args.requires(service) => {
+                    screen::complain(&format!("note: the backup has no data of the {service} service"));
+                }
+                None => {}
+            }
+        }
+        Ok(Self { backup, kv, services })
+    }
+
+    async fn write(&mut self, progress: &mut Progress) -> anyhow::Result<()> {
+        let backup = self.backup.id();
+        if let Some(kv) = &self.kv {
+            kv.begin().await?;
+        }
+        for (service, client) in &self.services {
+            let begin = Begin {
+                backup: backup.clone(),
+                version: self.backup.services()[service],
+            };
+            with_retries(|| client.begin(&begin)).await.context(*service)?;
+        }
+        if let Some(kv) = &mut self.kv {
+            kv.write(self.backup.read()?, progress).await?;
+        }
+        self.write_rows(progress).await?;
+        for (service, client) in &self.services {
+            let finish = Finish {
+                backup: backup.clone(),
+                rows: self.backup.contents.rows.get(service).copied().unwrap_or(0),
+            };
+            with_retries(|| client.finish(&finish)).await.context(*service)?;
+        }
+        match &self.kv {
+            Some(kv) => kv.finish().await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write_rows(&self, progress: &mut Progress) -> anyhow::Result<()> {
+        let (mut reader, mut sent) = (self.backup.read()?, BTreeMap::<Service, u64>::new());
+        // All pages come before the first key.
+        while let Some(Entry::Page(ServicePage { service, page })) = reader.next()? {
+            let Some(client) = self.services.get(&service) else {
+                continue;
+            };
+            let (offset, count) = (sent.entry(service).or_default(), page.rows.len());
+            let rows = Rows {
+                backup: self.backup.id(),
+                offset: *offset,
+                page,
+            };
+            with_retries(|| client.add(&rows)).await.context(service)?;
+            *offset += count as u64;
+            progress.add(0, count);
+        }
+        Ok(())
+    }
+}
+
+/// The client of a service that is ready for its rows; `None` if an earlier run has restored them.
+async fn check_service(
+    args: &Args,
+    backup: &Backup,
+    service: Service,
+    version: usize,
+) -> anyhow::Result<Option<Client>> {
+    let found = args.find(service).await;
+    let (client, status) = found.with_context(|| format!("it has data of the {service} service; {HOW_TO_START}"))?;
+    if let Some(last) = &status.restore
+        && last.is_finished
+        && last.backup == backup.id()
     {
-        bytes += item.value.get().len();
-        batch.push(item);
+        screen::complain(&format!(
+            "note: this backup was restored into the {service} service before; its data are kept as they are"
+        ));
+        return Ok(None);
     }
-    Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    ensure!(
+        status.is_empty || status.restore.is_some_and(|last| !last.is_finished),
+        "the database of the {service} service has data; expected an empty one. To keep its data, leave it out with `--parts`"
+    );
+    ensure!(
+        version <= status.version,
+        "its tables of the {service} service have version {version}, and that program knows {}; use a newer program",
+        status.version
+    );
+    ensure!(
+        status.accepts_restore,
+        "the {service} service does not accept a restore; {HOW_TO_START}"
+    );
+    Ok(Some(client))
 }
 
-/// Writes the keys that have not expired, and returns their number.
-async fn write(kv: &Kv, batch: &[ExportItem]) -> Result<usize, KvError> {
-    let now_ms = service::clock::system_clock()();
-    let put = |item: &ExportItem| BatchOp::Put {
-        key: item.key.clone(),
-        value: item.value.clone(),
-        ttl_sec: item
-            .expires_at_ms
-            .map(|at| Duration::from_millis(at - now_ms).as_secs_f64()),
-        fence: item.fence,
-    };
-    let mut ops: Vec<_> = batch
-        .iter()
-        .filter(|item| item.expires_at_ms.is_none_or(|at| at > now_ms))
-        .map(put)
-        .collect();
-    let keys = ops.len();
-    ops.extend(batch.iter().filter_map(open_entry));
-    kv.batch(ops, false).await?.into_iter().try_for_each(OpResult::check)?;
-    Ok(keys)
-}
-
-/// Rebuilds the `open:` entry of an open order. The backup lacks the entry if the order ended between the reads of the order and of the
-/// entry. Without it, no dispatcher would find the order.
-fn open_entry(item: &ExportItem) -> Option<BatchOp> {
+/// Checks that a closed installation is closed again, and that its API keys count. A server lists only those that were made with its secret.
+async fn check_api_keys(args: &Args, backup: &Backup) -> anyhow::Result<()> {
     #[derive(Deserialize)]
-    struct Order {
-        status: DeliveryStatus,
-        timestamp: f64,
+    struct Keys {
+        items: Vec<Key>,
     }
-    let id = keys::delivery_id(&item.key)?;
-    let order = serde_json::from_str::<Order>(item.value.get())
-        .ok()
-        .filter(|order| order.status.is_open())?;
-    op::put(
-        keys::open(id),
-        &OpenEntry {
-            id: id.to_owned(),
-            timestamp: order.timestamp,
-        },
-    )
-    .ok()
+    #[derive(Deserialize)]
+    struct Key {
+        id: String,
+    }
+    let restored = &backup.contents.api_keys;
+    if !backup.contents.is_closed {
+        return Ok(());
+    }
+    let urls = args.kv_url()?;
+    let options = Options::new(REQUEST_TIMEOUT, REQUEST_TIMEOUT);
+    let client = http_client::Client::new(&args.credentials(&urls)?, options);
+    let mut response = Err(http_client::Error::Timeout);
+    for url in urls.split(',') {
+        response = client
+            .get(format!("{}/keys", url.trim().trim_end_matches('/')))
+            .send()
+            .await;
+        if response.is_ok() {
+            break;
+        }
+    }
+    let unchecked = "the restored API keys could not be checked";
+    let response = response.context(unchecked)?;
+    ensure!(
+        response.status() != StatusCode::NOT_FOUND,
+        "the backup is of a closed installation, and this one is open to everybody. Start it with --secure or SECURE=1, and with \
+         the secret of the saved installation"
+    );
+    let keys: Keys = response.success().context(unchecked)?.json().await.context(unchecked)?;
+    ensure!(
+        restored.is_empty() || keys.items.iter().any(|key| restored.contains(&key.id)),
+        "the restored API keys and the audit log were made with another secret than this installation has, so all those keys \
+         are rejected. Restart it with the secret of the saved installation (SECRET, or `secret` in the data folder), or make new keys"
+    );
+    Ok(())
 }

@@ -1,0 +1,147 @@
+//! Starts the distributor and the workflow service, which the rest of the system can do without.
+
+use service::net::BindError;
+use service::{Running, Shutdown};
+use tokio::net::TcpListener;
+
+use super::{Layer, Services, door, settings};
+use crate::cli::UpArgs;
+use crate::ports::{ServiceListeners, url};
+use crate::status;
+
+/// The paths below `/api/v1` that lead to the workflow service. The others lead to the distributor.
+const WORKFLOW_PATHS: [&str; 4] = ["/workflows", "/workflow-definitions", "/events", "/services"];
+
+impl Services<'_> {
+    fn distributor_settings(&self, args: &UpArgs) -> anyhow::Result<distributor::Config> {
+        let file = |name: &str| args.data_dir.join(name).into_os_string();
+        let mut config: distributor::Config = settings(
+            "distributor",
+            [
+                ("--kv-url", self.kv_url.into()),
+                ("--db-file", file("distributor.db")),
+                ("--secrets-key-file", file("distributor.key")),
+            ],
+        )?;
+        // `dronedispatch receive` and the user's own programs run on this machine. Customers do not get this default, and an
+        // ALLOW_NETS that is set replaces it, also an empty one.
+        if ["ALLOW_NETS", "STAFF_NETS"]
+            .iter()
+            .all(|name| std::env::var_os(name).is_none())
+        {
+            config.staff_nets = vec!["127.0.0.0/8".parse()?, "::1/128".parse()?];
+        }
+        config.door = door(args, None);
+        config.for_restore |= args.kv_only;
+        Ok(config)
+    }
+
+    fn workflow_settings(
+        &self,
+        args: &UpArgs,
+        distributor: Option<&str>,
+        own: &str,
+    ) -> anyhow::Result<workflow::Config> {
+        // Services that call back have no certificate, and only lb lets them in without one.
+        let own = if self.access.tls().is_mutual() {
+            self.lb_url
+        } else {
+            own
+        };
+        let mut services = vec![format!("gateway={}", self.lb_url), format!("workflow={own}/api/v1")];
+        services.extend(distributor.map(|url| format!("distributor={url}/api/v1")));
+        let file = args.data_dir.join("workflow.db").into_os_string();
+        let mut config: workflow::Config =
+            settings("workflow", [("--db-file", file), ("--kv-url", self.kv_url.into())])?;
+        // Services that the user configured take precedence, because the first entry for a name wins.
+        config.services.extend(services);
+        config.door = door(args, None);
+        config.for_restore |= args.kv_only;
+        Ok(config)
+    }
+
+    /// Starts the optional services, unless their ports are taken. Returns lb's routes to them.
+    pub(super) fn start_optional(
+        &self,
+        args: &UpArgs,
+        distributor: Result<TcpListener, BindError>,
+        workflow: Result<TcpListener, BindError>,
+    ) -> anyhow::Result<(Layer, Vec<lb::PathRoute>)> {
+        let (mut layer, mut routes) = (Layer::new(), Vec::new());
+        layer.closes_databases = true;
+        let mut lead = |prefix: &str, url: &str| -> anyhow::Result<()> {
+            let route = lb::PathRoute::parse(&format!("/api/v1{prefix}={url}"));
+            routes.push(route.map_err(anyhow::Error::msg)?);
+            Ok(())
+        };
+        let say = |name: &str, error: BindError| {
+            status::say_error(&format!(
+                "{:#}; the system runs without the {name}",
+                anyhow::Error::from(error)
+            ));
+        };
+        let mut distributor_url = None;
+        match distributor {
+            Ok(listener) => {
+                let url = url(&listener)?;
+                lead("", &url)?;
+                let config = self.distributor_settings(args)?;
+                layer.start("distributor", |stop| {
+                    Box::pin(without_failing(
+                        "distributor",
+                        distributor::run(config, listener, stop.clone()),
+                        stop,
+                    ))
+                });
+                distributor_url = Some(url);
+            }
+            Err(error) => say("distributor", error),
+        }
+        match workflow {
+            Ok(listener) => {
+                let url = url(&listener)?;
+                for prefix in WORKFLOW_PATHS {
+                    lead(prefix, &url)?;
+                }
+                let config = self.workflow_settings(args, distributor_url.as_deref(), &url)?;
+                layer.start("workflow", |stop| {
+                    Box::pin(without_failing(
+                        "workflow",
+                        workflow::run(config, listener, stop.clone()),
+                        stop,
+                    ))
+                });
+            }
+            Err(error) => say("workflow service", error),
+        }
+        Ok((layer, routes))
+    }
+
+    /// Starts the optional services beside the KV alone, where they only accept a restore. Also returns their addresses, for people.
+    pub(super) fn start_for_restore(
+        &self,
+        args: &UpArgs,
+        listeners: ServiceListeners,
+    ) -> anyhow::Result<(Layer, String)> {
+        let mut addresses = String::new();
+        for (name, listener) in [
+            ("distributor", &listeners.distributor),
+            ("workflow", &listeners.workflow),
+        ] {
+            if let Ok(listener) = listener {
+                addresses += &format!("  {name:<12} {}   (only for backup and restore)\n", url(listener)?);
+            }
+        }
+        let (layer, _) = self.start_optional(args, listeners.distributor, listeners.workflow)?;
+        Ok((layer, addresses))
+    }
+}
+
+/// Runs a service that the others can do without. If it fails, a message says so, and the system goes on.
+async fn without_failing(name: &str, service: Running, stop: Shutdown) -> anyhow::Result<()> {
+    if let Err(error) = service.await {
+        status::say_error(&format!("{name}: {error:#}; the system runs without it"));
+        stop.stopped().await;
+    }
+    Ok(())
+}

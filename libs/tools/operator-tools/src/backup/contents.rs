@@ -1,0 +1,129 @@
+//! What a backup holds, and what it needs beside itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use access::{AUDIT_PREFIX, AUTH_PREFIX};
+use domain::keys;
+use snapshot::Service;
+
+/// The KV's keys for API keys: this, and the id.
+const API_KEY_PREFIX: &str = "auth:key:";
+/// The ids of API keys that are remembered. A few are enough to tell whether the secret fits.
+const API_KEYS_MAX: usize = 100;
+/// What an installation writes by itself when it starts on empty disks.
+const OWN_KEYS: [&str; 4] = [
+    keys::ZONES_CONFIG,
+    keys::DRONES_INDEX,
+    keys::DISPATCHER_ALIVE,
+    keys::BACKUP_RUNNING,
+];
+const OWN_PREFIXES: [&str; 2] = [keys::DRONE_PREFIX, keys::CHARGER_PREFIX];
+
+/// A summary of a backup.
+#[derive(Debug, Default)]
+pub(super) struct Contents {
+    /// The ids of some API keys.
+    pub(super) api_keys: BTreeSet<String>,
+    /// The number of rows of each service that has any.
+    pub(super) rows: BTreeMap<Service, u64>,
+    /// Whether it has keys that only a closed installation writes.
+    pub(super) is_closed: bool,
+    has_fleet: bool,
+    has_orders: bool,
+    has_other_keys: bool,
+}
+
+/// Whether a closed KV writes this key by itself, or needs it to be used at all.
+pub(super) fn is_access_key(key: &str) -> bool {
+    key.starts_with(AUTH_PREFIX) || key.starts_with(AUDIT_PREFIX)
+}
+
+impl Contents {
+    pub(super) fn add_key(&mut self, key: &str) {
+        if is_access_key(key) {
+            self.is_closed = true;
+            if self.api_keys.len() < API_KEYS_MAX {
+                self.api_keys
+                    .extend(key.strip_prefix(API_KEY_PREFIX).map(str::to_owned));
+            }
+        } else if OWN_KEYS.contains(&key) || OWN_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {
+            self.has_fleet = true;
+        } else if key.starts_with(keys::DELIVERY_PREFIX) || key == keys::REMOVED_DELIVERIES {
+            self.has_orders = true;
+        } else {
+            self.has_other_keys = true;
+        }
+    }
+
+    pub(super) fn add_rows(&mut self, service: Service, rows: usize) {
+        *self.rows.entry(service).or_default() += rows as u64;
+    }
+
+    /// The kinds of data that `older` has and this backup lacks altogether, as it would after a loss.
+    pub(super) fn lacks(&self, older: &Self) -> Vec<&'static str> {
+        let kinds = self.kinds().into_iter().zip(older.kinds());
+        let lost = kinds.filter(|((_, has), (_, had))| *had && !has);
+        lost.map(|((name, _), _)| name).collect()
+    }
+
+    fn kinds(&self) -> [(&'static str, bool); 6] {
+        [
+            ("orders", self.has_orders),
+            ("zones or drones", self.has_fleet),
+            ("other keys", self.has_other_keys),
+            ("API keys", !self.api_keys.is_empty()),
+            ("webhooks", self.rows.contains_key(&Service::Distributor)),
+            ("workflows", self.rows.contains_key(&Service::Workflow)),
+        ]
+    }
+
+    /// What a restored installation needs and the backup does not hold, for the operator.
+    pub(super) fn not_included(&self) -> String {
+        let needs = [
+            (
+                self.is_closed,
+                "the installation's secret (SECRET, or `secret` in the data folder): API keys and the audit log need it",
+            ),
+            (
+                self.rows.contains_key(&Service::Distributor),
+                "the distributor's key (SECRETS_KEY_FILE, or `distributor.key` in the data folder): webhooks and reports need it",
+            ),
+            (
+                self.rows.contains_key(&Service::Workflow),
+                "the tokens that workflows send to services (the variables named by `token_env`)",
+            ),
+            (true, "settings and certificates"),
+            (
+                true,
+                "the history's archive table in PostgreSQL, if you have one: save it with pg_dump",
+            ),
+        ];
+        let lines = needs.iter().filter(|(applies, _)| *applies);
+        lines.fold("not in the backup:".to_owned(), |text, (_, line)| {
+            format!("{text}\n  - {line}")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(keys: &[&str]) -> Contents {
+        let mut contents = Contents::default();
+        keys.iter().for_each(|key| contents.add_key(key));
+        contents
+    }
+
+    #[test]
+    fn what_a_start_on_empty_disks_writes_replaces_nothing() {
+        let mut good = of(&["auth:key:1", "delivery:1", "drone:drone-1", "note"]);
+        good.add_rows(Service::Workflow, 3);
+        let fresh = of(&["audit:1", "auth:revision", "drone:drone-1", "zones_config"]);
+        assert_eq!(fresh.lacks(&good), ["orders", "other keys", "API keys", "workflows"]);
+        assert_eq!(of(&[]).lacks(&fresh), ["zones or drones"]);
+        assert!(good.lacks(&fresh).is_empty() && good.lacks(&good).is_empty());
+        let archived = of(&[keys::REMOVED_DELIVERIES]);
+        assert!(archived.lacks(&of(&["delivery:1"])).is_empty());
+    }
+}

@@ -1,0 +1,160 @@
+//! The command `backup`.
+//!
+//! After a restore an effect may repeat, but it must not vanish. It would vanish if the backup had the caller's record of a call, but
+//! not what the call did. The two services call each other, so neither records a result until both snapshots have begun. They also
+//! create orders, and nothing in the KV records a call to them, so the KV is read last.
+
+use anyhow::{Context as _, ensure};
+use domain::keys::{BACKUP_RUNNING, REMOVED_DELIVERIES};
+use futures_util::future::try_join_all;
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use kv_client::{Kv, PutOptions, RESTORE_UNFINISHED};
+use serde::de::IgnoredAny;
+use snapshot::Service;
+use snapshot::client::{Client, Error, Snapshot};
+
+use super::file::{Encoder, ServicePage};
+use super::streams::Output;
+use super::{Args, Outage, Part, Progress, REQUEST_TIMEOUT, with_retries};
+use crate::screen;
+
+pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
+    ensure!(args.includes(Part::Kv), "--parts: every backup has the KV; add `kv`");
+    let kv = args.connect().await?;
+    ensure!(
+        with_retries(|| kv.get::<IgnoredAny>(RESTORE_UNFINISHED))
+            .await?
+            .is_none(),
+        "the KV holds only a part of a backup; finish that restore first"
+    );
+    let (clients, missing) = find_services(args).await?;
+    let mut saving = Saving {
+        output: Output::open(&args.file).await?,
+        encoder: Encoder::default(),
+        progress: Progress::start(),
+    };
+    saving.add_services(&clients).await?;
+    saving.add_keys(&kv).await?;
+
+    let (trailer, contents) = saving.encoder.finish()?;
+    saving.output.write(&trailer).await?;
+    let is_stdout = saving.output.is_stdout;
+    saving.output.finish(&contents).await?;
+    let without: String = missing.iter().map(|service| format!("; without {service}")).collect();
+    let summary = format!("saved {}{without}", saving.progress);
+    if is_stdout {
+        screen::complain(&summary);
+    } else {
+        screen::answer(&format!("{summary}\n"))?;
+    }
+    screen::complain(&contents.not_included());
+    Ok(())
+}
+
+/// The services that respond, and those that do not. An installation need not have them.
+async fn find_services(args: &Args) -> anyhow::Result<(Vec<Client>, Vec<Service>)> {
+    let (mut clients, mut missing) = (Vec::new(), Vec::new());
+    for service in Service::ALL.into_iter().filter(|service| args.includes(*service)) {
+        match args.find(service).await {
+            Ok((client, _)) => clients.push(client),
+            Err(error) if args.requires(service) => return Err(error.context("no backup was written")),
+            Err(error) => {
+                screen::complain(&format!(
+                    "warning: {error:#}. Its data are not saved; `--parts` names what this installation has"
+                ));
+                missing.push(service);
+            }
+        }
+    }
+    Ok((clients, missing))
+}
+
+/// A failed call to a service.
+#[derive(Debug, thiserror::Error)]
+#[error("the {0} service")]
+struct Failed(Service, #[source] Error);
+
+impl Outage for Failed {
+    fn is_outage(&self) -> bool {
+        self.1.is_outage()
+    }
+}
+
+/// Begins all snapshots while no service records a result.
+async fn begin_snapshots(clients: &[Client]) -> Result<Vec<(Service, Snapshot)>, Failed> {
+    let mut holds = Vec::new();
+    // One service alone has nobody to be consistent with. Holds are taken in order, so that two backups cannot block each other.
+    for client in clients.iter().filter(|_| clients.len() > 1) {
+        let service = client.service();
+        holds.push((service, client.hold().await.map_err(|error| Failed(service, error))?));
+    }
+    let snapshots = try_join_all(clients.iter().map(|client| async {
+        let service = client.service();
+        Ok((
+            service,
+            client.snapshot().await.map_err(|error| Failed(service, error))?,
+        ))
+    }))
+    .await?;
+    for (service, hold) in holds {
+        hold.release().await.map_err(|error| Failed(service, error))?;
+    }
+    Ok(snapshots)
+}
+
+struct Saving {
+    output: Output,
+    encoder: Encoder,
+    progress: Progress,
+}
+
+impl Saving {
+    /// Writes the header and the rows. A service that was never used is left out, so that a restore does not need it.
+    async fn add_services(&mut self, clients: &[Client]) -> anyhow::Result<()> {
+        let mut snapshots = with_retries(|| begin_snapshots(clients)).await?;
+        snapshots.retain(|(_, snapshot)| !snapshot.head.is_empty);
+        let versions = snapshots
+            .iter()
+            .map(|(service, snapshot)| (*service, snapshot.head.version));
+        self.output.write(&self.encoder.header(versions.collect())?).await?;
+        // They are read in turns, because a server closes a response that nobody reads.
+        let mut pages = stream::select_all(snapshots.into_iter().map(|(service, snapshot)| {
+            let pages = stream::try_unfold(snapshot, move |mut snapshot| async move {
+                let page = snapshot.next().await.map_err(|error| Failed(service, error))?;
+                Ok::<_, Failed>(page.map(|page| (ServicePage { service, page }, snapshot)))
+            });
+            pages.boxed_local()
+        }));
+        while let Some(page) = pages.try_next().await? {
+            self.output.write(&self.encoder.page(&page)?).await?;
+            self.progress.add(0, page.page.rows.len());
+        }
+        Ok(())
+    }
+
+    async fn add_keys(&mut self, kv: &Kv) -> anyhow::Result<()> {
+        let removes_orders = with_retries(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES))
+            .await?
+            .is_some();
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            if removes_orders {
+                let options = PutOptions {
+                    ttl: Some(REQUEST_TIMEOUT),
+                    fence: None,
+                };
+                // A failure is ignored: a KV that accepts no writes cannot remove orders either, and the backup must still run.
+                let _ = kv.put_with(BACKUP_RUNNING, &true, options).await;
+            }
+            let mut page = with_retries(|| kv.export(&after))
+                .await
+                .context("no backup was written")?;
+            page.items
+                .retain(|item| !(removes_orders && item.key == BACKUP_RUNNING));
+            self.output.write(&self.encoder.keys(&page.items)?).await?;
+            self.progress.add(page.items.len(), 0);
+            next = page.next;
+        }
+        Ok(())
+    }
+}
