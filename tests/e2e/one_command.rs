@@ -1,5 +1,6 @@
 //! `dronedispatch up`, as somebody runs it after cloning the repository.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -7,7 +8,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::process::{program, wait_until_blocking};
 use crate::system::{all_delivered, body, client, delivery, id_of, order, send, turn};
@@ -155,23 +156,78 @@ async fn a_receiver_hears_of_each_step_of_an_order() {
     wanted["reference"] = "A-1042".into();
     let answer = send(http.post(format!("{}/deliveries", up.lb)).json(&wanted)).await;
     assert_eq!(answer.status(), 201);
-    let mut heard = Vec::new();
-    while heard.len() < 3 {
+    // The first message is rejected once, and others may overtake it. An order that gets another drone is assigned twice.
+    let mut missing = BTreeSet::from(["delivery_pending", "delivery_assigned", "delivery_in_flight"]);
+    let mut accepted = Vec::new();
+    while !missing.is_empty() {
         let line = next();
         assert!(line.contains("A-1042  signed"), "{line}");
-        // The first message was refused once. It comes again, and others may overtake it.
+        let event = line.split(' ').next().unwrap_or_default().to_owned();
         if line.contains("answered 200") {
-            heard.push(line.split(' ').next().unwrap_or_default().to_owned());
+            missing.remove(event.as_str());
+            accepted.push(event);
         }
     }
-    heard.sort();
-    assert_eq!(heard, ["delivery_assigned", "delivery_in_flight", "delivery_pending"]);
+    let times = |event| accepted.iter().filter(|accepted| *accepted == event).count();
+    assert_eq!(times("delivery_pending"), 1, "{accepted:?}");
     let pid = receiver.id().to_string();
     Command::new("kill").args(["-INT", &pid]).status().expect("kill");
     assert!(receiver.wait().expect("it ends").success());
     let list = send(http.get(format!("{}/api/v1/destinations/list", up.lb))).await;
     let list: Value = list.json().await.expect("JSON");
     assert_eq!(list["destinations"][0]["status"], "deprecated", "it gets nothing more");
+    up.stop();
+}
+
+#[tokio::test]
+async fn a_closed_data_folder_stays_closed_unless_it_is_opened_on_purpose() {
+    let _turn = turn().await;
+    let data = tempfile::tempdir().expect("a temporary folder");
+    for (flag, status) in [
+        (None, 200),
+        (Some("--secure"), 401),
+        (None, 401),
+        (Some("--secure=0"), 200),
+        (None, 401),
+    ] {
+        let flags: Vec<_> = ["--orders=none"].into_iter().chain(flag).collect();
+        let mut up = Up::start(data.path(), &flags);
+        let answer = send(client().get(format!("{}/deliveries", up.lb))).await;
+        assert_eq!(answer.status(), status, "{flag:?}");
+        up.stop();
+    }
+    let refusal = |name: &str, flags: [&str; 2], path: &Path| {
+        let output = Command::new(program(name)).args(flags).arg(path).output();
+        let output = output.expect("it runs");
+        assert!(!output.status.success());
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    let node = data.path().join("kvstore_a.db");
+    let error = refusal("kvstore", ["--listen=127.0.0.1:0", "--db-file"], &node);
+    assert!(error.contains("SECURE=0"), "{error}");
+    std::fs::remove_file(data.path().join("secret")).expect("the secret");
+    let error = refusal("dronedispatch", ["--port-base=0", "--data-dir"], data.path());
+    assert!(error.contains("its secret is missing"), "{error}");
+}
+
+#[tokio::test]
+async fn only_the_staffs_webhooks_reach_this_machine_by_default() {
+    let _turn = turn().await;
+    let data = tempfile::tempdir().expect("a temporary folder");
+    let mut up = Up::start(data.path(), &["--orders=none", "--secure"]);
+    let receiver = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let endpoint = format!("http://{}/hook", receiver.local_addr().expect("bound"));
+    for (role, status) in [("customer", 400), ("operator", 201)] {
+        let key = Command::new(program("dronedispatch"))
+            .args(["key", "create", role, "--role", role, "--url", &up.lb])
+            .env("SECRET_FILE", data.path().join("secret"))
+            .output();
+        let key = String::from_utf8(key.expect("it runs").stdout).expect("text");
+        let destination = json!({"name": role, "protocol": "REST", "configuration": {"endpoint": endpoint}});
+        let request = client().post(format!("{}/api/v1/destinations/register", up.lb));
+        let answer = send(request.bearer_auth(key.trim()).json(&destination)).await;
+        assert_eq!(answer.status(), status, "{role}: {:?}", answer.text().await);
+    }
     up.stop();
 }
 
