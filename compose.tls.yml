@@ -48,7 +48,7 @@ services:
     environment:
       <<: *tls
       # Webhooks carry no certificate, so events for workflows go through lb.
-      ALLOW_HOSTS: ${ALLOW_HOSTS:-lb:8080}
+      STAFF_HOSTS: ${STAFF_HOSTS:-lb:8080}
       CA_FILE: ${CA_FILE:-/certs/ca.pem}
   workflow:
     volumes: ["${SECRETS_DIR:-./secrets}/certs/workflow:/certs:ro"]

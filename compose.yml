@@ -58,6 +58,8 @@ x-door: &door
   SECRET:
   JWT_ISSUER:
   JWT_AUDIENCE:
+  JWT_ROLES_CLAIM:
+  JWT_TENANT_CLAIM:
   AUDIT_KEEP_DAYS:
 
 x-kv: &kv
@@ -369,7 +371,10 @@ services:
       DATABASE_URL:
       CA_FILE:
       ALLOW_NETS:
-      ALLOW_HOSTS: ${ALLOW_HOSTS:-workflow:8400} # events of orders for workflows
+      ALLOW_HOSTS:
+      STAFF_NETS:
+      STAFF_HOSTS: ${STAFF_HOSTS:-workflow:8400} # events of orders for workflows
+      FOR_RESTORE:
     volumes: ["distributor_data:/data"]
     depends_on:
       kvfront: { condition: service_healthy }
@@ -387,7 +392,13 @@ services:
       KEEP_DAYS:
       KEEP_MAX_GB:
       DATABASE_URL:
+      DB_HOST:
+      DB_PORT:
+      DB_NAME:
+      DB_USER:
+      DB_PASSWORD:
       CA_FILE:
+      FOR_RESTORE:
     volumes: ["workflow_data:/data"]
     healthcheck:
       <<: *healthcheck

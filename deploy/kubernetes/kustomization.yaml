@@ -17,7 +17,7 @@ configMapGenerator:
       - TARGET_URL=http://gateway:8000
       - ROUTES=/api/v1=http://distributor:8300,/api/v1/workflows=http://workflow:8400,/api/v1/workflow-definitions=http://workflow:8400,/api/v1/events=http://workflow:8400,/api/v1/services=http://workflow:8400
       - SERVICES=gateway=http://lb:8080,distributor=http://distributor:8300/api/v1,workflow=http://workflow:8400/api/v1
-      - ALLOW_HOSTS=workflow:8400
+      - STAFF_HOSTS=workflow:8400
       - LB_STATUS_URL=http://lb:8080
       - LB_HEALTH_INTERVAL_SEC=0.2
       - LB_HEALTH_TIMEOUT_MS=500

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX};
 use kv_api::RawValue;
-use kv_client::{Change, Kv, KvError, OpResult, Version, WatchEvent, op};
+use kv_client::{Change, Kv, KvError, Version, WatchEvent};
 use serde_json::{Map, Value};
 use service::{Heartbeat, Shutdown};
 use tokio::time::{Instant, timeout};
@@ -227,11 +227,8 @@ async fn flown(kv: &Kv, known: &BTreeMap<String, (Version, Record)>) -> Result<V
     let wanted: Vec<String> = wanted.into_iter().collect();
     let mut found = Vec::new();
     for keys in wanted.chunks(kv_api::MAX_BATCH_OPS) {
-        for result in kv.batch(keys.iter().map(op::get).collect(), false).await? {
-            if let OpResult::Failed(error) = result {
-                return Err(error);
-            }
-            if let Some(item) = result.into_got::<Box<RawValue>>()? {
+        for result in kv.get_many::<Box<RawValue>>(keys).await? {
+            if let Some(item) = result? {
                 found.push((item.key, (item.version, Record::new(item.value))));
             }
         }
