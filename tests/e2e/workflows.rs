@@ -120,3 +120,39 @@ async fn the_examples_fly_wait_for_people_and_refund() {
     assert!(!services.to_string().contains("payments"), "{services}");
     up.stop();
 }
+
+#[tokio::test]
+async fn loops_through_the_distributor_and_through_orders_end() {
+    let _turn = turn().await;
+    let data = tempfile::tempdir().expect("a temporary folder");
+    let mut up = Up::start(data.path(), &["--orders", "none"]);
+    let (api, http) = (format!("{}/api/v1", up.lb), client());
+    let post = async |path: &str, json: Value| {
+        let response = send(http.post(format!("{api}{path}")).json(&json)).await;
+        assert!(response.status().is_success(), "{path}: {}", body(response).await);
+    };
+    let get = async |path: &str| body(send(http.get(format!("{api}{path}"))).await).await;
+    let back = json!({ "endpoint": format!("{api}/events"), "events": ["ping", "delivery_pending"] });
+    let destination = json!({ "name": "workflows", "protocol": "REST", "configuration": back });
+    post("/destinations/register", destination).await;
+
+    let ping = json!({ "data_type": "ping", "payload": {} });
+    let order = json!({ "origin": point(41.89, 12.49), "destination": point(41.90, 12.48), "weight": 1 });
+    for (event, service, action, parameters) in [
+        ("ping", "distributor", "distribution/submit", ping),
+        ("delivery_pending", "gateway", "deliveries", order),
+    ] {
+        let step = json!({ "id": "again", "service": service, "action": action, "parameters": parameters });
+        let document = json!({ "id": event, "trigger": { "event": event }, "steps": [step] });
+        post("/workflow-definitions", document).await;
+        post("/workflows", json!({ "workflow_definition_id": event })).await;
+        let failed = format!("/workflows?definition={event}&status=failed");
+        wait_until(DONE_WITHIN, event, async || get(&failed).await["count"] != 0).await;
+        let list = get(&failed).await;
+        let id = list["items"][0]["workflow_id"].as_str().expect("an id");
+        let status = get(&format!("/workflows/{id}/status")).await;
+        let reason = status["reason"].as_str().expect("a reason");
+        assert!(reason.contains("the chain is too long"), "{status}");
+    }
+    up.stop();
+}
