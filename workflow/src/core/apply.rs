@@ -28,6 +28,7 @@ pub(crate) fn apply(
         commands: Vec::new(),
         values: None,
         requests_bytes: 0,
+        work: 0,
     };
     story.take(event)?;
     story.go_on();
@@ -44,6 +45,8 @@ pub(super) struct Story<'a> {
     values: Option<Values>,
     /// The memory that the requests in `commands` take.
     pub(super) requests_bytes: usize,
+    /// The work of the expressions that were evaluated so far.
+    pub(super) work: usize,
 }
 
 impl Story<'_> {
@@ -189,7 +192,7 @@ impl Story<'_> {
     fn succeeded(&mut self, job: Job, work: &Work, result: Json) {
         if let Some(until) = &work.until {
             let values = self.values().with("result", &result);
-            if let Err(error) = self.evaluated(job.step, "until", until.condition.evaluate(&values)) {
+            if let Err(error) = self.evaluated(job.step, "until", || until.condition.evaluate(&values)) {
                 return self.fail(job.step, &error.to_string());
             }
         }
@@ -208,7 +211,7 @@ impl Story<'_> {
         if self.state.steps[step].status != StepStatus::Completed {
             return;
         }
-        match self.evaluated(step, "expect", expect.evaluate(&values)) {
+        match self.evaluated(step, "expect", || expect.evaluate(&values)) {
             Ok(true) => {}
             Ok(false) => self.fail(step, "its result is not the expected one"),
             Err(error) => self.fail(step, &error.to_string()),

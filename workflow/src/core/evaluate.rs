@@ -7,6 +7,10 @@ use expr::{Evaluated, Warning};
 use super::apply::Story;
 use super::event::Command;
 
+/// Most work of all expressions for one event, in the units of [`Evaluated::work`]: that of 16 expressions at their limit.
+/// One event can start every step, and other transactions wait meanwhile.
+const WORK_MAX: usize = 256 * 1024 * 1024;
+
 /// Why a field of a step has no usable value.
 #[derive(Debug)]
 pub(super) struct StepError {
@@ -35,8 +39,19 @@ pub(super) fn warning_text(field: &str, warning: &Warning) -> String {
 }
 
 impl Story<'_> {
-    /// Records the warnings of the expression in a step's `field`, and returns its result.
-    pub(super) fn evaluated<T>(&mut self, step: usize, field: &str, evaluated: Evaluated<T>) -> Result<T, StepError> {
+    /// Evaluates the expression in a step's `field`, and records its warnings.
+    pub(super) fn evaluated<T>(
+        &mut self,
+        step: usize,
+        field: &str,
+        evaluate: impl FnOnce() -> Evaluated<T>,
+    ) -> Result<T, StepError> {
+        if self.work >= WORK_MAX {
+            let issue = "the expressions of the steps that start together need more time than is allowed";
+            return Err(StepError::new(field, issue));
+        }
+        let evaluated = evaluate();
+        self.work = self.work.saturating_add(evaluated.work);
         for warning in &evaluated.warnings {
             self.warn(step, warning_text(field, warning));
         }

@@ -400,6 +400,21 @@ fn the_requests_of_steps_that_start_together_are_limited() {
 }
 
 #[test]
+fn the_expressions_of_steps_that_start_together_are_limited() {
+    let costly = vec!["'b' in steps.text.result"; 40].join(" or ");
+    let step = |number| with(call(&format!("s{number}"), &["text"]), "condition", costly.as_str());
+    let steps: Vec<Value> = [call("text", &[])].into_iter().chain((0..199).map(step)).collect();
+    let mut run = Run::new(json!(steps));
+    run.done("text", "a".repeat(100_000).into());
+    assert_eq!(run.step("s0").status, StepStatus::Skipped);
+    let reason = run.state.reason.unwrap();
+    assert!(
+        reason.contains("expressions of the steps that start together"),
+        "{reason}"
+    );
+}
+
+#[test]
 fn after_a_dead_job_a_person_decides_before_anything_is_undone() {
     let mut run = Run::new(json!([undoable("charge", &[]), event("paid", &["charge"])]));
     run.done("charge", json!({}));

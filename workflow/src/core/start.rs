@@ -60,7 +60,7 @@ impl Story<'_> {
     fn start(&mut self, number: usize) -> Result<(), StepError> {
         let (step, values) = (&self.definition.steps[number], self.values());
         if let Some(condition) = &step.condition
-            && !self.evaluated(number, "condition", condition.evaluate(&values))?
+            && !self.evaluated(number, "condition", || condition.evaluate(&values))?
         {
             self.leave(number, StepStatus::Skipped);
             return Ok(());
@@ -112,7 +112,7 @@ impl Story<'_> {
 
     /// Fills in a template that must yield one non-empty line, such as a name or key.
     fn line(&mut self, step: usize, field: &str, template: &Template, values: &Values) -> Result<String, StepError> {
-        let text = self.evaluated(step, field, template.render_text(values, str::to_owned))?;
+        let text = self.evaluated(step, field, || template.render_text(values, str::to_owned))?;
         if is_line(&text, KEY_MAX) {
             return Ok(text);
         }
@@ -133,7 +133,7 @@ impl Story<'_> {
         let field = format!("{prefix}parameters");
         let mut parameters = None;
         if let Some(template) = &call.parameters {
-            let json = self.evaluated(step, &field, template.render(values))?;
+            let json = self.evaluated(step, &field, || template.render(values))?;
             check_size(&field, &json, PARAMETERS_MAX).map_err(invalid)?;
             if call.method == "GET" && !json.is_object() && !json.is_null() {
                 self.warn(step, format!("{field}: not sent; the query of a GET must be an object"));
@@ -166,7 +166,7 @@ impl Story<'_> {
             }
             utf8_percent_encode(value, PLAIN).to_string()
         };
-        let path = self.evaluated(step, field, template.render_text(values, encoded))?;
+        let path = self.evaluated(step, field, || template.render_text(values, encoded))?;
         if !has_nothing.get() {
             return Ok(path);
         }

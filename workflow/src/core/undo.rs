@@ -51,7 +51,7 @@ impl Story<'_> {
         };
         let values = self.values().with("result", &self.state.steps[number].result);
         if let Some(condition) = condition
-            && !self.evaluated(number, "compensate.condition", condition.evaluate(&values))?
+            && !self.evaluated(number, "compensate.condition", || condition.evaluate(&values))?
         {
             return Ok(None);
         }

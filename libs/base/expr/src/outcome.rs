@@ -13,6 +13,8 @@ pub struct Evaluated<T> {
     pub result: Result<T, NoValue>,
     /// Distinct, and at most five.
     pub warnings: Vec<Warning>,
+    /// What it took, in units of about one byte that is read or allocated. Callers that evaluate many expressions limit the sum.
+    pub work: usize,
 }
 
 /// Something that has a result, but probably not the intended one. It is one line, and may quote the beginning of a value.

@@ -51,6 +51,11 @@ impl Budget {
         self.limit = TOTAL_MAX.min(self.spent.saturating_add(EXPRESSION_MAX));
     }
 
+    /// The units that were used. Work beyond the limit was not done.
+    pub(super) fn used(&self) -> usize {
+        self.spent.min(self.limit)
+    }
+
     pub(super) fn spend(&mut self, units: usize) -> Result<(), NoValue> {
         self.spent = self.spent.saturating_add(units);
         if self.spent > self.limit {

@@ -62,9 +62,13 @@ impl<'a> Evaluator<'a> {
             warnings: Vec::new(),
             inserted: 0,
         };
+        let result = work(&mut evaluator);
+        let levels = evaluator.state.take().and_then(|state| state.fuel_levels());
+        let fuel = usize::try_from(levels.map_or(0, |(fuel, _)| fuel) * UNITS_PER_FUEL).unwrap_or(usize::MAX);
         Evaluated {
-            result: work(&mut evaluator),
+            result,
             warnings: evaluator.warnings,
+            work: evaluator.budget.used().saturating_add(fuel),
         }
     }
 
