@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use kv_api::{AnswerError, BatchOp, CasAnswer, LockAnswer, OkAnswer, PutAnswer};
+use kv_api::{AnswerError, CasAnswer, LockAnswer, OkAnswer, Operation, PutAnswer};
 use register::change::Answer;
 use register::proposer::Outcome;
 use register::{Ballot, Key};
@@ -40,6 +40,12 @@ pub enum OpError {
         /// Bytes allowed.
         max: usize,
     },
+    /// The store rejects a request of this size.
+    #[error("value: it is too large for etcd's --max-request-bytes; nothing was changed")]
+    TooLargeForEtcd,
+    /// `If-Match` or `If-None-Match` does not hold for this version, or for an absent key.
+    #[error("the precondition does not hold")]
+    PreconditionFailed(Option<Ballot>),
     /// It could not be started.
     #[error(transparent)]
     NotStarted(#[from] NotStarted),
@@ -57,7 +63,7 @@ pub enum OpError {
         /// What happened last.
         reason: String,
     },
-    /// Enough members of etcd answer, but they refuse the request.
+    /// It failed for another reason than a missing quorum, for example because etcd refuses it.
     #[error("{0}; nothing was changed")]
     Refused(String),
     /// It may or may not have taken effect.
@@ -166,14 +172,22 @@ impl RegisterAnswer {
     }
 
     /// The answer that the operation would get as a single call.
-    pub(crate) fn for_op(self, op: &BatchOp, rf: usize) -> Result<OpAnswer, OpError> {
+    pub(crate) fn for_op(self, op: &Operation, rf: usize) -> Result<OpAnswer, OpError> {
         match op {
-            BatchOp::Get { .. } => self.for_get().map(OpAnswer::Found),
-            BatchOp::Put { .. } => self.for_put(rf).map(OpAnswer::Put),
-            BatchOp::Cas { .. } => self.for_cas().map(OpAnswer::Cas),
-            BatchOp::Delete { .. } => self.for_delete().map(OpAnswer::Cas),
-            BatchOp::Lock { .. } => self.for_lock().map(OpAnswer::Lock),
-            BatchOp::Unlock { .. } => self.for_release().map(|ok| OpAnswer::Ok(OkAnswer { ok })),
+            Operation::Get(_) => self.for_get().map(OpAnswer::Found),
+            Operation::Put(..) => self.for_put(rf).map(OpAnswer::Put),
+            Operation::Cas(_) => self.for_cas().map(OpAnswer::Cas),
+            Operation::Delete(..) => self.for_delete().map(OpAnswer::Cas),
+            Operation::Lock(..) => self.for_lock().map(OpAnswer::Lock),
+            Operation::Unlock(..) => self.for_release().map(|ok| OpAnswer::Ok(OkAnswer { ok })),
+        }
+    }
+
+    /// For a put or delete whose only condition, if any, came from the headers.
+    pub(crate) fn if_precondition_held(self) -> Result<Self, OpError> {
+        match self.answer {
+            Answer::NotSwapped { version, .. } => Err(OpError::PreconditionFailed(version)),
+            _ => Ok(self),
         }
     }
 

@@ -45,6 +45,12 @@ pub(crate) enum CellError {
     /// It has ended, with or without effect, and would fail again.
     #[error("{0}")]
     Refused(String),
+    /// The store takes no request of this size.
+    #[error("the value is too large for the store")]
+    TooLarge,
+    /// The cell cannot be decoded.
+    #[error("{0}")]
+    Damaged(String),
 }
 
 /// What an engine has to provide.
@@ -58,7 +64,7 @@ pub(crate) trait Cells {
 /// Why an operation has no answer.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    pub(crate) reason: String,
+    pub(crate) cause: CellError,
     pub(crate) may_take_effect: bool,
 }
 
@@ -95,22 +101,21 @@ impl<'a> Operation<'a> {
         let ended = timeout_at(deadline, self.swap_until_done(cells)).await;
         let may_take_effect =
             self.command.command != Command::Get && (self.open_swaps > 0 || self.retry.may_be_repetition());
-        ended.unwrap_or(Err(self.trouble)).map_err(|reason| Failure {
-            reason,
-            may_take_effect,
-        })
+        ended
+            .unwrap_or(Err(CellError::Lost(self.trouble)))
+            .map_err(|cause| Failure { cause, may_take_effect })
     }
 
-    async fn swap_until_done(&mut self, cells: &impl Cells) -> Result<Answer, String> {
+    async fn swap_until_done(&mut self, cells: &impl Cells) -> Result<Answer, CellError> {
         let (mut cell, mut refusal) = (self.read(cells).await?, None);
         loop {
-            let Applied { next, answer } = self.apply(&cell)?;
+            let Applied { next, answer } = self.apply(&cell).map_err(CellError::Refused)?;
             let Some(next) = next.filter(|_| self.consistency() == Consistency::Quorum) else {
                 return Ok(answer);
             };
-            if let Some(reason) = refusal {
+            if let Some(cause) = refusal {
                 self.open_swaps -= u32::from(self.made_in(&cell).is_none());
-                return Err(reason);
+                return Err(cause);
             }
             self.open_swaps += 1;
             match cells.swap(&self.command.key, &cell, &next).await {
@@ -124,18 +129,23 @@ impl<'a> Operation<'a> {
                     self.trouble = reason;
                     sleep(RETRY_PAUSE).await;
                 }
-                Err(CellError::Refused(reason)) => refusal = Some(reason),
+                // Unlike a refusal, this comes from a swap that was not made and has read the cell instead.
+                Err(damaged @ CellError::Damaged(_)) => {
+                    self.open_swaps -= 1;
+                    return Err(damaged);
+                }
+                Err(cause) => refusal = Some(cause),
             }
             cell = self.read(cells).await?;
         }
     }
 
-    async fn read(&mut self, cells: &impl Cells) -> Result<Cell, String> {
+    async fn read(&mut self, cells: &impl Cells) -> Result<Cell, CellError> {
         loop {
             match cells.read(&self.command.key, self.consistency()).await {
                 Ok(cell) => return Ok(cell),
-                Err(CellError::Refused(reason)) => return Err(reason),
                 Err(CellError::Lost(reason)) => self.trouble = reason,
+                Err(cause) => return Err(cause),
             }
             sleep(RETRY_PAUSE).await;
         }

@@ -119,17 +119,18 @@ impl Engine {
         }
     }
 
-    pub(crate) async fn run(&self, command: KeyCommand) -> Outcome {
+    /// Runs one command. An error is a failure that a retry would meet again.
+    pub(crate) async fn run(&self, command: KeyCommand) -> Result<Outcome, OpError> {
         match self {
-            Self::Nodes { front, .. } => front.run(command).await,
+            Self::Nodes { front, .. } => Ok(front.run(command).await),
             Self::Etcd(etcd) => Box::pin(etcd.run(command)).await,
         }
     }
 
     /// See [`Front::run_all`].
-    pub(crate) async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Outcome> {
+    pub(crate) async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Result<Outcome, OpError>> {
         match self {
-            Self::Nodes { front, .. } => front.run_all(commands, at_once).await,
+            Self::Nodes { front, .. } => front.run_all(commands, at_once).await.into_iter().map(Ok).collect(),
             Self::Etcd(etcd) => {
                 stream::iter(commands)
                     .map(|command| etcd.run(command))

@@ -55,7 +55,7 @@ async fn completed(front: &Front, mut item: Item) -> Result<Option<ExportItem>, 
             Err(error) => return Err(error),
         }
     }
-    Err(OpError::Unknown(format!(
+    Err(OpError::Refused(format!(
         "no node of {:?} has answered in time",
         item.key
     )))

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use kv_api::{BatchOp, CasAnswer, LockAnswer, PutAnswer, RequestName, Version};
-use register::change::{Command, Expect};
+use kv_api::{CasAnswer, CasRequest, DeleteQuery, LockAnswer, Operation, PutAnswer, PutBody, RequestName, Version};
+use register::change::{Command, ExactJson, Expect, Precondition};
 use register::proposer::{Consistency, Outcome};
 use register::{Ballot, Key};
 
@@ -52,58 +52,71 @@ impl Ops {
         self.run(get).await?.for_get()
     }
 
-    /// Writes a value.
+    /// Writes a value; with a precondition, only while that holds.
     ///
     /// # Errors
-    /// Those of any operation. A fence that is too low is an answer, not an error.
+    /// [`OpError::PreconditionFailed`], and those of any operation. A fence that is too low is an answer, not an error.
     pub async fn put(
         &self,
         key: &str,
-        value: &str,
-        ttl_sec: Option<f64>,
-        fence: Option<u64>,
+        body: &PutBody,
+        precondition: Option<Precondition>,
         consistency: Option<Consistency>,
         attempt: Option<Attempt>,
     ) -> Result<PutAnswer, OpError> {
         let key = data_key(key)?;
-        let put = self.put_command(value, ttl_sec, fence)?;
-        let put = command(key, put, self.consistency(consistency), attempt);
-        self.run(put).await?.for_put(self.engine.rf())
+        let put = match precondition {
+            None => command(key, self.put_command(body)?, self.consistency(consistency), attempt),
+            Some(precondition) => {
+                let put = Command::WriteIf {
+                    expect: Expect::Versions(precondition),
+                    new: Some(self.checked_value(body.value.get())?),
+                    ttl_ms: body.ttl_sec.map(kv_api::ttl_ms).transpose()?,
+                    fence: body.fence,
+                };
+                linearizable(key, put, attempt)
+            }
+        };
+        self.run(put).await?.if_precondition_held()?.for_put(self.engine.rf())
     }
 
-    /// Changes a value only from an expected one. `version: Some(None)` expects the key to be absent; without `version`, `old` counts,
-    /// and `None` there means absent or null.
+    /// Changes a value only from an expected one.
     ///
     /// # Errors
     /// Those of any operation. A value or version that differs is an answer, not an error.
-    pub async fn cas(
-        &self,
-        key: &str,
-        old: Option<serde_json::Value>,
-        version: Option<Option<Version>>,
-        new: &str,
-        fence: Option<u64>,
-        attempt: Option<Attempt>,
-    ) -> Result<CasAnswer, OpError> {
-        let key = data_key(key)?;
-        let cas = self.cas_command(old, version.as_ref().map(Option::as_ref), new, fence)?;
+    pub async fn cas(&self, body: &CasRequest, attempt: Option<Attempt>) -> Result<CasAnswer, OpError> {
+        let key = data_key(&body.key)?;
+        let cas = self.cas_command(body)?;
         self.run(linearizable(key, cas, attempt)).await?.for_cas()
     }
 
-    /// Deletes a key; with a version, only while the value still has it.
+    /// Deletes a key; with a version or a precondition, only while that holds.
     ///
     /// # Errors
-    /// Those of any operation.
+    /// [`OpError::PreconditionFailed`], and those of any operation. A version that differs is an answer, not an error.
     pub async fn delete(
         &self,
         key: &str,
-        version: Option<&Version>,
-        fence: Option<u64>,
+        query: &DeleteQuery,
+        precondition: Option<Precondition>,
         attempt: Option<Attempt>,
     ) -> Result<CasAnswer, OpError> {
         let key = data_key(key)?;
-        let delete = delete_command(version, fence)?;
-        self.run(linearizable(key, delete, attempt)).await?.for_delete()
+        let Some(precondition) = precondition else {
+            let delete = delete_command(query)?;
+            return self.run(linearizable(key, delete, attempt)).await?.for_delete();
+        };
+        if query.version.is_some() {
+            return Err(OpError::Invalid(kv_http::VERSION_AND_PRECONDITION.to_owned()));
+        }
+        let delete = Command::WriteIf {
+            expect: Expect::Versions(precondition),
+            new: None,
+            ttl_ms: None,
+            fence: query.fence,
+        };
+        let answer = self.run(linearizable(key, delete, attempt)).await?;
+        answer.if_precondition_held()?.for_delete()
     }
 
     /// Takes a lock for `ttl_sec`.
@@ -136,30 +149,18 @@ impl Ops {
     ///
     /// # Errors
     /// A part of it breaks a rule.
-    pub fn command_in_batch(&self, op: &BatchOp, attempt: Option<Attempt>) -> Result<KeyCommand, OpError> {
+    pub fn command_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<KeyCommand, OpError> {
         let (name, is_lock) = op.target();
         let key = if is_lock { lock_key(name) } else { data_key(name) }?;
         let change = match op {
-            BatchOp::Get { .. } => return Ok(command(key, Command::Get, self.default_consistency, None)),
-            BatchOp::Put {
-                value, ttl_sec, fence, ..
-            } => {
-                let put = self.put_command(value.get(), *ttl_sec, *fence)?;
-                return Ok(command(key, put, self.default_consistency, attempt));
+            Operation::Get(_) => return Ok(command(key, Command::Get, self.default_consistency, None)),
+            Operation::Put(_, body) => {
+                return Ok(command(key, self.put_command(body)?, self.default_consistency, attempt));
             }
-            BatchOp::Cas {
-                old,
-                version,
-                new,
-                fence,
-                ..
-            } => {
-                let version = version.as_ref().map(Option::as_ref);
-                self.cas_command(old.clone(), version, new.get(), *fence)
-            }
-            BatchOp::Delete { version, .. } => delete_command(version.as_ref(), None),
-            BatchOp::Lock { ttl_sec, owner, .. } => acquire_command(*ttl_sec, owner.as_deref(), attempt),
-            BatchOp::Unlock { token, .. } => release_command(token.as_deref()),
+            Operation::Cas(body) => self.cas_command(body),
+            Operation::Delete(_, query) => delete_command(query),
+            Operation::Lock(_, query) => acquire_command(query.ttl_sec, query.owner.as_deref(), attempt),
+            Operation::Unlock(_, query) => release_command(query.token.as_deref()),
         };
         Ok(linearizable(key, change?, attempt))
     }
@@ -168,7 +169,7 @@ impl Ops {
     ///
     /// # Errors
     /// Those of its own call.
-    pub fn answer_in_batch(&self, op: &BatchOp, key: &Key, outcome: Outcome) -> Result<OpAnswer, OpError> {
+    pub fn answer_in_batch(&self, op: &Operation, key: &Key, outcome: Outcome) -> Result<OpAnswer, OpError> {
         self.engine.answer(outcome, key)?.for_op(op, self.engine.rf())
     }
 
@@ -176,10 +177,10 @@ impl Ops {
     ///
     /// # Errors
     /// Those of its own call.
-    pub async fn run_in_batch(&self, op: &BatchOp, attempt: Option<Attempt>) -> Result<OpAnswer, OpError> {
+    pub async fn run_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<OpAnswer, OpError> {
         let command = self.command_in_batch(op, attempt)?;
         let key = command.key.clone();
-        let outcome = self.engine.run(command).await;
+        let outcome = self.engine.run(command).await?;
         self.answer_in_batch(op, &key, outcome)
     }
 
@@ -226,30 +227,31 @@ impl Ops {
 
     async fn run(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
         let key = command.key.clone();
-        let outcome = self.engine.run(command).await;
+        let outcome = self.engine.run(command).await?;
         self.engine.answer(outcome, &key)
     }
 
-    fn put_command(&self, value: &str, ttl_sec: Option<f64>, fence: Option<u64>) -> Result<Command, OpError> {
-        let value = self.checked_value(value)?;
-        let ttl_ms = ttl_sec.map(kv_api::ttl_ms).transpose()?;
-        Ok(Command::Put { value, ttl_ms, fence })
+    fn put_command(&self, body: &PutBody) -> Result<Command, OpError> {
+        Ok(Command::Put {
+            value: self.checked_value(body.value.get())?,
+            ttl_ms: body.ttl_sec.map(kv_api::ttl_ms).transpose()?,
+            fence: body.fence,
+        })
     }
 
-    fn cas_command(
-        &self,
-        old: Option<serde_json::Value>,
-        version: Option<Option<&Version>>,
-        new: &str,
-        fence: Option<u64>,
-    ) -> Result<Command, OpError> {
-        let new = self.checked_value(new)?;
-        let expect = match (old, version) {
+    fn cas_command(&self, body: &CasRequest) -> Result<Command, OpError> {
+        let new = self.checked_value(body.new.get())?;
+        let expect = match (&body.old, &body.version) {
             (Some(_), Some(_)) => return Err(OpError::Invalid("old, version: give one of them, not both".to_owned())),
-            (None, Some(version)) => Expect::Version(version.map(parse_version).transpose()?),
-            (old, None) => Expect::Value(old.unwrap_or(serde_json::Value::Null)),
+            (None, Some(version)) => Expect::Version(version.as_ref().map(parse_version).transpose()?),
+            (old, None) => Expect::Exact(ExactJson::new(old.as_ref().map_or("null", |old| old.get()))),
         };
-        Ok(Command::Cas { expect, new, fence })
+        Ok(Command::WriteIf {
+            expect,
+            new: Some(new),
+            ttl_ms: body.ttl_sec.map(kv_api::ttl_ms).transpose()?,
+            fence: body.fence,
+        })
     }
 
     fn consistency(&self, asked: Option<Consistency>) -> Consistency {
@@ -279,9 +281,11 @@ fn linearizable(key: Key, change: Command, attempt: Option<Attempt>) -> KeyComma
     command(key, change, Consistency::Quorum, attempt)
 }
 
-fn delete_command(version: Option<&Version>, fence: Option<u64>) -> Result<Command, OpError> {
-    let version = version.map(parse_version).transpose()?;
-    Ok(Command::Delete { version, fence })
+fn delete_command(query: &DeleteQuery) -> Result<Command, OpError> {
+    Ok(Command::Delete {
+        version: query.version.as_ref().map(parse_version).transpose()?,
+        fence: query.fence,
+    })
 }
 
 fn acquire_command(ttl_sec: Option<f64>, owner: Option<&str>, attempt: Option<Attempt>) -> Result<Command, OpError> {

@@ -92,9 +92,10 @@ pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running
 /// Runs a node whose wall clock is `wall`.
 ///
 /// # Errors
-/// When its database cannot be used.
+/// When its database cannot be used, or was closed and `SECURE` is not set.
 pub fn run_with_clock(config: Config, listener: TcpListener, shutdown: Shutdown, wall: WallClock) -> Running {
     Box::pin(async move {
+        service::auth::keep_closed(&config.door.security, &config.db_file)?;
         let node = tokio::task::spawn_blocking(move || Node::open(&config, wall)).await;
         let node = node.context("opening the database died")??;
         node.serve(listener, shutdown).await;

@@ -9,7 +9,8 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, StreamExt};
-use kv_api::{BatchOp, NamedBatchBody, NamedOp, write_open_item};
+use kv_api::{Operation, ReceivedBatch, ReceivedOp, write_open_item};
+use kv_http::Checks;
 use serde::Serialize;
 use serde_json::{Value, json};
 use service::auth::Principal;
@@ -29,7 +30,7 @@ const NOT_RUN: u16 = 424;
 const RESULT_BYTES: usize = 128;
 
 /// An operation, and its attempt if the client gave it a request id.
-type Op = (BatchOp, Option<Attempt>);
+type Op = (Operation, Option<Attempt>);
 /// The answer to an operation; none when it was not run.
 type OpResult = Option<Result<OpAnswer, OpError>>;
 
@@ -37,7 +38,8 @@ pub(super) async fn batch(
     State(api): State<Api>,
     principal: Principal,
     headers: RequestHeaders,
-    Json(body): Json<NamedBatchBody>,
+    checks: Checks,
+    Json(body): Json<ReceivedBatch>,
 ) -> Result<Response, ApiError> {
     headers.check_batch()?;
     let ops = body.ops.len();
@@ -48,9 +50,10 @@ pub(super) async fn batch(
         );
         return Err(ApiError::too_large(detail).with("field", "ops"));
     }
-    for NamedOp { op, .. } in &body.ops {
+    for ReceivedOp { op, .. } in &body.ops {
         rights::check(&principal, op.target().0, Action::from(op))?;
     }
+    checks.batch(&body)?;
     let all = named_ops(&api.ops, &headers, body.ops)?;
     let answer = if body.ordered {
         api.run(move |ops| async move { Ok(answer_body(&all, run_ordered(&ops, &all).await)) })
@@ -67,9 +70,9 @@ pub(super) async fn batch(
 }
 
 /// One invalid request id fails the whole batch, before any operation runs.
-fn named_ops(all: &Ops, headers: &RequestHeaders, ops: Vec<NamedOp>) -> Result<Vec<Op>, OpError> {
+fn named_ops(all: &Ops, headers: &RequestHeaders, ops: Vec<ReceivedOp>) -> Result<Vec<Op>, OpError> {
     ops.into_iter()
-        .map(|NamedOp { op, request_id }| {
+        .map(|ReceivedOp { op, request_id, .. }| {
             let attempt = headers.attempt_in_batch(all, request_id.as_deref())?;
             Ok((op, attempt))
         })
@@ -120,7 +123,7 @@ async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>) -> Vec<OpRe
         .collect::<Vec<_>>();
     let (outcomes, several) = tokio::join!(single, several);
     for ((index, key), outcome) in places.into_iter().zip(outcomes) {
-        results[index] = Some(all.answer_in_batch(&ops[index].0, &key, outcome));
+        results[index] = Some(outcome.and_then(|outcome| all.answer_in_batch(&ops[index].0, &key, outcome)));
     }
     for (index, result) in several.into_iter().flatten() {
         results[index] = Some(result);
@@ -204,17 +207,14 @@ fn write_error(out: &mut Vec<u8>, error: OpError) {
 
 #[cfg(test)]
 mod tests {
-    use kv_api::BatchOp;
+    use kv_api::{Operation, ReleaseQuery};
 
     use super::group_by_key;
 
     #[test]
     fn one_keys_operations_stay_in_order_and_locks_are_not_keys() {
-        let get = |key: &str| BatchOp::Get { key: key.to_owned() };
-        let unlock = BatchOp::Unlock {
-            key: "a".to_owned(),
-            token: None,
-        };
+        let get = |key: &str| Operation::Get(key.to_owned());
+        let unlock = Operation::Unlock("a".to_owned(), ReleaseQuery::default());
         let ops = [get("a"), get("b"), get("a"), unlock].map(|op| (op, None));
         assert_eq!(group_by_key(&ops), [vec![0, 2], vec![1], vec![3]]);
     }

@@ -17,7 +17,8 @@ impl From<OpError> for ApiError {
             OpError::Rule(rule) => rule_error(&rule),
             OpError::Invalid(_) => Self::invalid(detail),
             OpError::Named { field, .. } => Self::invalid(detail).with("field", field),
-            OpError::TooLarge { .. } => Self::too_large(detail),
+            OpError::TooLarge { .. } | OpError::TooLargeForEtcd => Self::too_large(detail),
+            OpError::PreconditionFailed(current) => kv_http::precondition_failed(current),
             OpError::NotStarted(reason) => not_started(&reason),
             OpError::Unavailable {
                 answered,

@@ -1,13 +1,13 @@
 //! `/kv`: get, put, delete, CAS and scan.
 
 use axum::extract::{FromRequestParts, State};
-use axum::http::HeaderValue;
 use axum::http::header::{CONTENT_TYPE, ETAG};
 use axum::http::request::Parts;
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kv_api::{CasAnswer, CasBody, ConsistencyQuery, ExportPage, PutBody, ScanQuery, Version, write_open_item};
+use kv_api::{CasAnswer, CasRequest, ConsistencyQuery, DeleteQuery, ExportPage, PutBody, ScanQuery, write_open_item};
+use kv_http::{Call, Checks, NoBody, etag, precondition_failed};
 use register::proposer::Consistency;
-use serde::Deserialize;
 use service::auth::Principal;
 use service::http::{ApiError, Json, Query};
 
@@ -44,25 +44,18 @@ impl<S: Sync> FromRequestParts<S> for PathKey {
     }
 }
 
-/// Query of `DELETE /kv/{key}`.
-#[derive(Debug, Deserialize)]
-pub(super) struct DeleteQuery {
-    /// Deletes only while the value still has this version.
-    version: Option<Version>,
-    /// Refused when lower than the fence the key has seen.
-    fence: Option<u64>,
-}
-
 pub(super) async fn get_key(
     State(api): State<Api>,
     principal: Principal,
     PathKey(key): PathKey,
     Query(query): Query<ConsistencyQuery>,
+    checks: Checks,
 ) -> Result<Response, ApiError> {
     let needs_own_order = match rights::check(&principal, &key, Action::Read) {
         Err(refusal) if !rights::may_be_own_order(&principal, &key) => return Err(refusal),
         checked => checked.is_err(),
     };
+    let precondition = checks.conditional(Call::Get)?.unwrap_or_default();
     let consistency = query.consistency.map(consistency);
     let (body, version) = api
         .run_sized(rights::cost(&principal, &key, 1), move |ops| async move {
@@ -76,11 +69,15 @@ pub(super) async fn get_key(
             Ok((body, version))
         })
         .await?;
-    let etag = etag(Some(&version.into()));
-    Ok(with_etag(
-        ([(CONTENT_TYPE, "application/json")], body).into_response(),
-        etag,
-    ))
+    if precondition.one_of.is_some_and(|set| !set.contains(Some(version))) {
+        return Err(precondition_failed(Some(version)));
+    }
+    let response = if precondition.none_of.is_some_and(|set| set.contains(Some(version))) {
+        StatusCode::NOT_MODIFIED.into_response()
+    } else {
+        ([(CONTENT_TYPE, "application/json")], body).into_response()
+    };
+    Ok(with_etag(response, etag(&version.into())))
 }
 
 pub(super) async fn put_key(
@@ -89,18 +86,23 @@ pub(super) async fn put_key(
     PathKey(key): PathKey,
     Query(query): Query<ConsistencyQuery>,
     headers: RequestHeaders,
+    checks: Checks,
     Json(body): Json<PutBody>,
 ) -> Result<Response, ApiError> {
     rights::check(&principal, &key, Action::Write(&body.value))?;
+    let precondition = checks.conditional(Call::Put)?;
     let cost = rights::cost(&principal, &key, 1);
     let consistency = query.consistency.map(consistency);
     let attempt = headers.attempt(&api.ops)?;
+    if consistency == Some(Consistency::One) && (precondition.is_some() || body.fence.is_some() || attempt.is_some()) {
+        let warning = "consistency=one is ignored; a put with a condition, a fence or a Request-Id needs a quorum";
+        checks.warnings.add(warning);
+    }
     let put = move |ops: std::sync::Arc<crate::ops::Ops>| async move {
-        ops.put(&key, body.value.get(), body.ttl_sec, body.fence, consistency, attempt)
-            .await
+        ops.put(&key, &body, precondition, consistency, attempt).await
     };
     let answer = api.run_sized(cost, put).await?;
-    let etag = etag(answer.version.as_ref());
+    let etag = answer.version.as_ref().and_then(etag);
     Ok(with_etag(Json(answer).into_response(), etag))
 }
 
@@ -110,12 +112,14 @@ pub(super) async fn delete_key(
     PathKey(key): PathKey,
     Query(query): Query<DeleteQuery>,
     headers: RequestHeaders,
+    checks: Checks,
+    _: NoBody,
 ) -> Result<Json<CasAnswer>, ApiError> {
     rights::check(&principal, &key, Action::Change)?;
     let attempt = headers.attempt(&api.ops)?;
-    let DeleteQuery { version, fence } = query;
+    let precondition = checks.conditional(Call::Delete)?;
     api.run_sized(rights::cost(&principal, &key, 1), move |ops| async move {
-        ops.delete(&key, version.as_ref(), fence, attempt).await
+        ops.delete(&key, &query, precondition, attempt).await
     })
     .await
     .map(Json)
@@ -125,18 +129,13 @@ pub(super) async fn cas(
     State(api): State<Api>,
     principal: Principal,
     headers: RequestHeaders,
-    Json(body): Json<CasBody>,
+    checks: Checks,
+    Json(body): Json<CasRequest>,
 ) -> Result<Json<CasAnswer>, ApiError> {
     rights::check(&principal, &body.key, Action::Write(&body.new))?;
     let attempt = headers.attempt(&api.ops)?;
-    let CasBody {
-        key,
-        old,
-        version,
-        new,
-        fence,
-    } = body;
-    api.run(move |ops| async move { ops.cas(&key, old, version, new.get(), fence, attempt).await })
+    checks.unconditional(Call::Cas)?;
+    api.run(move |ops| async move { ops.cas(&body, attempt).await })
         .await
         .map(Json)
 }
@@ -145,8 +144,11 @@ pub(super) async fn scan(
     State(api): State<Api>,
     principal: Principal,
     Query(query): Query<ScanQuery>,
+    checks: Checks,
+    _: NoBody,
 ) -> Result<Response, ApiError> {
     rights::check(&principal, &query.prefix, Action::List)?;
+    checks.unconditional(Call::List)?;
     let limit = match query.limit.unwrap_or(kv_api::DEFAULT_SCAN_LIMIT) {
         limit @ 1..=kv_api::MAX_SCAN_LIMIT => limit,
         limit => {
@@ -167,7 +169,15 @@ pub(super) async fn scan(
 pub(super) async fn export(
     State(api): State<Api>,
     Query(query): Query<ScanQuery>,
+    checks: Checks,
+    _: NoBody,
 ) -> Result<Json<ExportPage>, ApiError> {
+    checks.unconditional(Call::List)?;
+    if query.limit.is_some() {
+        checks
+            .warnings
+            .add("limit is ignored; an export sets its own page size");
+    }
     let range = range_of(query)?;
     api.run_sized(
         SCAN_OPERATIONS,
@@ -197,10 +207,6 @@ fn consistency(asked: kv_api::Consistency) -> Consistency {
         kv_api::Consistency::One => Consistency::One,
         kv_api::Consistency::Quorum => Consistency::Quorum,
     }
-}
-
-fn etag(version: Option<&Version>) -> Option<HeaderValue> {
-    version.and_then(|version| HeaderValue::from_str(&format!("\"{}\"", version.0)).ok())
 }
 
 fn with_etag(mut response: Response, etag: Option<HeaderValue>) -> Response {

@@ -2,8 +2,9 @@
 
 use axum::extract::State;
 use kv_api::{AcquireQuery, LockAnswer, OkAnswer, ReleaseQuery, RenewQuery};
+use kv_http::{Call, Checks, QueryOrBody};
 use service::auth::Principal;
-use service::http::{ApiError, Json, Query};
+use service::http::{ApiError, Json};
 
 use super::Api;
 use super::kv::PathKey;
@@ -14,10 +15,12 @@ pub(super) async fn acquire(
     State(api): State<Api>,
     principal: Principal,
     PathKey(name): PathKey,
-    Query(query): Query<AcquireQuery>,
     headers: RequestHeaders,
+    checks: Checks,
+    QueryOrBody(query): QueryOrBody<AcquireQuery>,
 ) -> Result<Json<LockAnswer>, ApiError> {
     rights::check(&principal, &name, Action::Change)?;
+    checks.unconditional(Call::Acquire)?;
     let attempt = headers.attempt(&api.ops)?;
     let AcquireQuery { ttl_sec, owner } = query;
     api.run(move |ops| async move { ops.acquire(&name, ttl_sec, owner.as_deref(), attempt).await })
@@ -29,10 +32,12 @@ pub(super) async fn release(
     State(api): State<Api>,
     principal: Principal,
     PathKey(name): PathKey,
-    Query(query): Query<ReleaseQuery>,
     headers: RequestHeaders,
+    checks: Checks,
+    QueryOrBody(query): QueryOrBody<ReleaseQuery>,
 ) -> Result<Json<OkAnswer>, ApiError> {
     rights::check(&principal, &name, Action::Change)?;
+    checks.unconditional(Call::Release)?;
     let attempt = headers.attempt(&api.ops)?;
     let released = api
         .run(move |ops| async move { ops.release(&name, query.token.as_deref(), attempt).await })
@@ -44,10 +49,12 @@ pub(super) async fn renew(
     State(api): State<Api>,
     principal: Principal,
     PathKey(name): PathKey,
-    Query(query): Query<RenewQuery>,
     headers: RequestHeaders,
+    checks: Checks,
+    QueryOrBody(query): QueryOrBody<RenewQuery>,
 ) -> Result<Json<LockAnswer>, ApiError> {
     rights::check(&principal, &name, Action::Change)?;
+    checks.unconditional(Call::Renew)?;
     let attempt = headers.attempt(&api.ops)?;
     let RenewQuery { token, ttl_sec } = query;
     api.run(move |ops| async move { ops.renew(&name, &token, ttl_sec, attempt).await })

@@ -2,7 +2,7 @@
 
 use access::{AUDIT_PREFIX, AUTH_PREFIX};
 use domain::keys;
-use kv_api::{BatchOp, RawValue};
+use kv_api::{CasRequest, Operation, PutBody, RawValue};
 use serde_json::Value;
 use service::auth::{Principal, Role};
 use service::http::ApiError;
@@ -25,12 +25,14 @@ pub(super) enum Action<'a> {
     List,
 }
 
-impl<'a> From<&'a BatchOp> for Action<'a> {
-    fn from(op: &'a BatchOp) -> Self {
+impl<'a> From<&'a Operation> for Action<'a> {
+    fn from(op: &'a Operation) -> Self {
         match op {
-            BatchOp::Get { .. } => Self::Read,
-            BatchOp::Put { value, .. } | BatchOp::Cas { new: value, .. } => Self::Write(value),
-            BatchOp::Delete { .. } | BatchOp::Lock { .. } | BatchOp::Unlock { .. } => Self::Change,
+            Operation::Get(_) => Self::Read,
+            Operation::Put(_, PutBody { value, .. }) | Operation::Cas(CasRequest { new: value, .. }) => {
+                Self::Write(value)
+            }
+            Operation::Delete(..) | Operation::Lock(..) | Operation::Unlock(..) => Self::Change,
         }
     }
 }

@@ -6,6 +6,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use kv_api::WatchQuery;
+use kv_http::{Call, Checks, NoBody};
 use service::auth::Principal;
 use service::http::{ApiError, Query, event_stream};
 
@@ -25,15 +26,21 @@ pub(super) async fn watch(
     principal: Principal,
     headers: HeaderMap,
     Query(query): Query<WatchQuery>,
+    checks: Checks,
+    _: NoBody,
 ) -> Result<Response, ApiError> {
     rights::check(&principal, &query.prefix, Action::List)?;
+    checks.unconditional(Call::List)?;
     if query.prefix.len() > kv_api::MAX_KEY_BYTES {
         let detail = format!("prefix: at most {} bytes are allowed", kv_api::MAX_KEY_BYTES);
         return Err(ApiError::invalid(detail).with("field", "prefix"));
     }
     // A client that comes back repeats its URL; what it got last is newer.
-    let (field, after) = match headers.get(LAST_EVENT_ID) {
-        Some(id) => ("Last-Event-ID", Some(id.to_str().unwrap_or_default().to_owned())),
+    let (field, after) = match headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) {
+        Some(id) => (
+            "Last-Event-ID",
+            Some(String::from_utf8_lossy(id.as_bytes()).into_owned()),
+        ),
         None => ("after", query.after),
     };
     let events = match &api.ops.engine {

@@ -67,7 +67,7 @@ impl EtcdEngine {
         };
         let cell = match self.store.read(&key, Consistency::Quorum).await {
             // A cell that cannot be read stays. Its entry must not hold up the others.
-            Err(CellError::Refused(_)) => return Ok(only_entry),
+            Err(CellError::Refused(_) | CellError::Damaged(_)) => return Ok(only_entry),
             cell => cell?,
         };
         let Some(state) = cell
@@ -83,7 +83,7 @@ impl EtcdEngine {
                 deletes.into(),
             ));
         }
-        if let Outcome::Unavailable { reason, .. } = Box::pin(self.run(KeyCommand::get(key))).await {
+        if let Ok(Outcome::Unavailable { reason, .. }) = Box::pin(self.run(KeyCommand::get(key))).await {
             return Err(CellError::Lost(reason));
         }
         self.metrics.collected("expired");

@@ -72,7 +72,10 @@ impl EtcdEngine {
             let node = [("node", name_of(member).to_owned())];
             self.metrics.suspected(name_of(member), !member.is_up());
             self.metrics.voting(name_of(member), member.is_up());
-            gauges.db_bytes.get_or_create(&node).set(member.status.db_size);
+            // No database is empty: 0 means that the member has not told its size.
+            if member.status.db_size > 0 {
+                gauges.db_bytes.get_or_create(&node).set(member.status.db_size);
+            }
             gauges.is_leader.get_or_create(&node).set(member.is_leader().into());
             if let Some(quota) = member.quota_bytes {
                 gauges.quota_bytes.get_or_create(&node).set(quota.cast_signed());

@@ -65,7 +65,7 @@ impl Layout {
             .strip_prefix(&[FORMAT])
             .and_then(|bytes| postcard::from_bytes(bytes).ok());
         self.key_of_cell(&found.key).zip(state).ok_or_else(|| {
-            CellError::Refused(format!(
+            CellError::Damaged(format!(
                 "etcd's key {:?} was written by another program, or by a newer kvfront",
                 String::from_utf8_lossy(&found.key)
             ))

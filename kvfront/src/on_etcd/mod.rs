@@ -89,30 +89,34 @@ impl EtcdEngine {
         self.members / 2 + 1
     }
 
-    /// Runs one command to its end.
-    pub(crate) async fn run(&self, command: KeyCommand) -> Outcome {
+    /// Runs one command to its end. An error is a failure that a retry would meet again.
+    pub(crate) async fn run(&self, command: KeyCommand) -> Result<Outcome, OpError> {
         let started = Instant::now();
         self.metrics.op_started();
-        let outcome = match self.in_turn(&command, started + self.patience).await {
+        let ended = self.in_turn(&command, started + self.patience).await;
+        let permanent = ended.as_ref().err().and_then(permanent_error);
+        let outcome = match ended {
             Ok(answer) => Outcome::Answered {
                 answer,
                 copies: self.majority(),
             },
             Err(Failure {
-                reason,
+                cause,
                 may_take_effect: true,
-            }) => Outcome::Unknown { reason },
-            Err(Failure { reason, .. }) => Outcome::Unavailable {
+            }) => Outcome::Unknown {
+                reason: cause.to_string(),
+            },
+            Err(Failure { cause, .. }) => Outcome::Unavailable {
                 answered: 0,
                 needed: self.majority(),
                 of: self.members,
                 silent: Vec::new(),
-                reason,
+                reason: cause.to_string(),
             },
         };
         self.metrics
             .op_done(OpKind::from(&command.command), &outcome, started.elapsed());
-        outcome
+        permanent.map_or(Ok(outcome), Err)
     }
 
     /// Runs changes of one key one at a time. If they ran concurrently, all but one swap would fail in every round.
@@ -120,7 +124,7 @@ impl EtcdEngine {
         let retry = retry_of(command.request, &self.clocks);
         let is_change = command.command != Command::Get;
         let not_started = |reason| Failure {
-            reason,
+            cause: CellError::Refused(reason),
             may_take_effect: is_change && retry.may_be_repetition(),
         };
         // Limit each wait, so that the operation has time left for its own calls. Otherwise a whole long queue would time out.
@@ -170,6 +174,16 @@ impl EtcdEngine {
         };
         let ended = timeout(self.patience, tries).await;
         ended.unwrap_or(Err(reason)).map_err(|reason| self.unavailable(reason))
+    }
+}
+
+/// The error for a failure that has changed nothing and does not pass by itself. A 503 would invite retries.
+fn permanent_error(failure: &Failure) -> Option<OpError> {
+    match &failure.cause {
+        _ if failure.may_take_effect => None,
+        CellError::TooLarge => Some(OpError::TooLargeForEtcd),
+        CellError::Damaged(reason) => Some(OpError::Internal(reason.clone())),
+        CellError::Lost(_) | CellError::Refused(_) => None,
     }
 }
 

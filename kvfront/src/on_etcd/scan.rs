@@ -101,7 +101,7 @@ impl EtcdEngine {
             }));
         }
         match self
-            .answer(Box::pin(self.run(KeyCommand::get(key.clone()))).await)?
+            .answer(Box::pin(self.run(KeyCommand::get(key.clone()))).await?)?
             .for_get()
         {
             Err(OpError::NotFound) => Ok(None),

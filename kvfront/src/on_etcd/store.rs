@@ -110,6 +110,8 @@ impl From<etcd::Error> for CellError {
                 "etcd's quota is used up (NOSPACE): compact and defragment it, or raise --quota-backend-bytes; then run `etcdctl alarm disarm`"
                     .to_owned(),
             )
+        } else if error.is_request_too_large() {
+            Self::TooLarge
         } else if error.is_lasting() {
             Self::Refused(error.to_string())
         } else {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd::messages::{NO_DELETES, WatchCreateRequest};
+use etcd::Backoff;
+use etcd::messages::{Header, NO_DELETES, WatchCreateRequest};
 use futures_util::Stream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -16,13 +17,23 @@ use crate::answers::OpError;
 use crate::scan::ScanRange;
 use crate::watch::{HEARTBEAT_EVERY, ParsePositionError, event, pipe};
 
-const REOPEN_PAUSE: Duration = Duration::from_millis(100);
+/// The shortest and the longest pause before a watch is opened again.
+const REOPEN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
 /// A watch cursor: all changes up to this revision of this cluster were delivered.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Position {
     cluster: u64,
     revision: i64,
+}
+
+impl From<Header> for Position {
+    fn from(header: Header) -> Self {
+        Self {
+            cluster: header.cluster_id,
+            revision: header.revision,
+        }
+    }
 }
 
 impl fmt::Display for Position {
@@ -71,6 +82,7 @@ impl EtcdEngine {
                 range,
                 position: after.unwrap_or(now),
                 pieces: &pieces,
+                backoff: Backoff::new(REOPEN_PAUSES.0, REOPEN_PAUSES.1),
             };
             tokio::select! {
                 _ = watcher.run() => {}
@@ -84,11 +96,7 @@ impl EtcdEngine {
     }
 
     async fn position(&self) -> Result<Position, OpError> {
-        let header = self.patiently(|| self.store.header()).await?;
-        Ok(Position {
-            cluster: header.cluster_id,
-            revision: header.revision,
-        })
+        self.patiently(|| self.store.header()).await.map(Position::from)
     }
 }
 
@@ -97,6 +105,8 @@ struct Watcher<'a> {
     range: ScanRange,
     position: Position,
     pieces: &'a mpsc::Sender<Bytes>,
+    /// Keeps the watchers from returning all at once when etcd does.
+    backoff: Backoff,
 }
 
 impl Watcher<'_> {
@@ -105,8 +115,9 @@ impl Watcher<'_> {
         let mut gap = None;
         loop {
             self.send_position().await;
-            let Ok(now) = self.engine.position().await else {
-                sleep(self.engine.patience).await;
+            // This read also replaces the shared token if it has expired.
+            let Ok(now) = self.engine.store.header().await.map(Position::from) else {
+                sleep(self.backoff.next_pause()).await;
                 continue;
             };
             if now.cluster != self.position.cluster || now.revision < self.position.revision {
@@ -122,7 +133,7 @@ impl Watcher<'_> {
                 .await
                 .inspect_err(|error| tracing::debug!(%error, "a watch is opened again"))
                 .ok();
-            sleep(REOPEN_PAUSE).await;
+            sleep(self.backoff.next_pause()).await;
         }
     }
 
@@ -152,6 +163,7 @@ impl Watcher<'_> {
             if answer.canceled {
                 return Err(etcd::Error::Lost(answer.cancel_reason));
             }
+            self.backoff.reset();
             if let Some(progress) = answer.header.filter(|_| answer.events.is_empty() && !answer.created) {
                 self.position.revision = self.position.revision.max(progress.revision);
                 self.send_position().await;

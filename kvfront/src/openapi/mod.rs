@@ -46,7 +46,8 @@ mod tests {
             title: "DroneDispatch key-value store",
             version: env!("CARGO_PKG_VERSION"),
             summary: "A replicated, linearizable store of JSON values, with locks.",
-            description: "Bodies are JSON. Unknown fields are ignored, times are Unix seconds, `_sec` are seconds. \
+            description: "Bodies are JSON. Times are Unix seconds, `_sec` are seconds. \
+                Unknown fields and parameters are named in `warnings`; one that is meant as a condition or an expiry gives 400. \
                 Keys stand in the path; `/` and `:` may be percent-encoded or plain. \
                 503 without `outcome` means that nothing was changed.",
             tags: &[

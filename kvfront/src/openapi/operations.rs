@@ -43,16 +43,18 @@ pub(super) fn paths() -> Value {
 }
 
 fn get() -> Value {
-    Operation::new("getKey", "keys", "The value of a key")
+    let mut get = conditional(Operation::new("getKey", "keys", "The value of a key"))
         .with(key())
         .with(consistency())
         .json(200, "The value", named("Item"))
         .header(200, "ETag", "The version")
-        .done(&[404, 422])
+        .done(&[404, 412, 422]);
+    get["responses"]["304"] = json!({"description": "The version is among those of `If-None-Match`"});
+    get
 }
 
 fn put() -> Value {
-    named_change(Operation::new("putKey", "keys", "Write a value"))
+    conditional(named_change(Operation::new("putKey", "keys", "Write a value")))
         .with(key())
         .with(consistency())
         .takes(named("Put"))
@@ -62,7 +64,7 @@ fn put() -> Value {
             named("PutAnswer"),
         )
         .header(200, "ETag", "The version")
-        .done(&[413, 415, 422])
+        .done(&[412, 413, 415, 422])
 }
 
 fn delete() -> Value {
@@ -71,7 +73,7 @@ fn delete() -> Value {
         "Deletes only while the value still has this version",
         version(),
     );
-    named_change(Operation::new("deleteKey", "keys", "Delete a key"))
+    conditional(named_change(Operation::new("deleteKey", "keys", "Delete a key")))
         .with(key())
         .with(only)
         .with(optional("fence", "Refused when lower than the key has seen", fence()))
@@ -80,7 +82,7 @@ fn delete() -> Value {
             "It is gone, or was not there; or refused, with `ok` false",
             named("CasAnswer"),
         )
-        .done(&[422])
+        .done(&[412, 422])
 }
 
 fn cas() -> Value {
@@ -189,6 +191,14 @@ fn release() -> Value {
             named("Ok"),
         )
         .done(&[422])
+}
+
+/// With the conditions on the version.
+fn conditional(operation: Operation) -> Operation {
+    operation.about(
+        "The headers `If-Match` and `If-None-Match` take a list of versions as in `ETag`, or `*` for any version. The call is made only \
+         if the key has one of those of `If-Match`, and none of those of `If-None-Match`.",
+    )
 }
 
 /// With the headers that make a change safe to repeat.

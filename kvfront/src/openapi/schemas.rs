@@ -45,6 +45,7 @@ pub(super) fn all() -> Value {
         "Batch": object(&["ops"], json!({
             "ops": {"type": "array", "maxItems": MAX_BATCH_OPS, "items": named("Operation")},
             "ordered": {"type": "boolean", "default": false, "description": "One after the other, up to the first that fails or is refused"},
+            "atomic": {"enum": [false, null], "description": "There are no transactions: true is rejected"},
         })),
         "Operation": operation(),
         "BatchAnswer": object(&["results"], json!({
@@ -83,6 +84,8 @@ pub(super) fn all() -> Value {
             "status": {"const": "ok"}, "backends": count("Nodes"), "rf": count("Copies of each key"),
         })),
         "Error": error(json!({
+            "ok": {"const": false, "description": "With 412"},
+            "version": version(),
             "answered": count("Without a quorum: nodes that answered"),
             "needed": count("Nodes that have to answer"),
             "replicas": count("Nodes that were asked"),
@@ -99,6 +102,7 @@ fn cas() -> Value {
             "old": any("The expected value; null, or neither `old` nor `version`, means absent or null"),
             "version": or_null(version()),
             "new": any("The new value"),
+            "ttl_sec": or_null(ttl_sec()),
             "fence": or_null(fence()),
         }),
     );
@@ -120,8 +124,8 @@ fn operation() -> Value {
     json!({"oneOf": [
         one("get", &[], json!({})),
         one("put", &["value"], json!({"value": any("The new value"), "ttl_sec": or_null(ttl_sec()), "fence": or_null(fence())})),
-        one("cas", &["new"], json!({"old": any("As in `Cas`"), "version": version, "new": any("The new value"), "fence": or_null(fence())})),
-        one("delete", &[], json!({"version": version})),
+        one("cas", &["new"], json!({"old": any("As in `Cas`"), "version": version, "new": any("The new value"), "ttl_sec": or_null(ttl_sec()), "fence": or_null(fence())})),
+        one("delete", &[], json!({"version": version, "fence": or_null(fence())})),
         one("lock", &[], json!({"ttl_sec": or_null(ttl_sec()), "owner": name})),
         one("unlock", &[], json!({"token": name})),
     ]})

@@ -7,6 +7,7 @@
 )]
 
 mod collecting;
+mod conditions;
 mod consistency;
 mod disks;
 mod faults;

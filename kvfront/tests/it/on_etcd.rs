@@ -6,7 +6,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Client, Cluster, eventually, metric};
+use crate::support::{Answer, Client, Cluster, DEADLINE, eventually, metric};
 
 /// Blanks what differs between any two runs.
 fn blank(value: &mut Value) {
@@ -153,11 +153,10 @@ async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_user_needs_rights_only_for_its_namespace() {
-    let Some(mut etcd) = Etcd::new(1) else { return };
-    etcd.start(&["--bcrypt-cost=4"]);
-    let run = |command: &str| etcd.control(&command.split(' ').collect::<Vec<_>>()).unwrap();
+/// One member with the user `kv`, who may use the namespace `own`.
+fn etcd_with_user(flags: &[&str]) -> Option<Etcd> {
+    let mut etcd = Etcd::new(1)?;
+    etcd.start(flags);
     for command in [
         "user add root:root",
         "user add kv:secret",
@@ -166,8 +165,86 @@ async fn a_user_needs_rights_only_for_its_namespace() {
         "user grant-role kv kv",
         "auth enable",
     ] {
-        run(command);
+        etcd.control(&command.split(' ').collect::<Vec<_>>()).unwrap();
     }
+    Some(etcd)
+}
+
+/// The log-ins that a member has had since its start.
+async fn log_ins(etcd: &Etcd) -> usize {
+    let metrics = reqwest::get(format!("http://{}/metrics", etcd.members[0].client));
+    let text = metrics.await.unwrap().text().await.unwrap();
+    let name = r#"grpc_server_started_total{grpc_method="Authenticate""#;
+    let line = text.lines().find(|line| line.starts_with(name)).unwrap();
+    line.rsplit_once(' ').unwrap().1.parse().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn watchers_share_one_log_in_also_after_a_restart() {
+    const WATCHERS: usize = 40;
+    let Some(mut etcd) = etcd_with_user(&[]) else { return };
+    let user = ["--backends-user=kv", "--backends-pass=secret"];
+    let client = Client::on(&format!("{}/own", etcd.backends()), &user).await;
+    client.until_ready().await;
+    let mut watchers = Vec::new();
+    for _ in 0..WATCHERS {
+        watchers.push(reqwest::get(format!("{}/watch", client.base)).await.unwrap());
+    }
+    for key in ["before", "after"] {
+        if key == "after" {
+            etcd.members[0].kill();
+            etcd.spawn(&[]);
+        }
+        eventually("a put succeeds", || async {
+            (client.put_raw(&format!("/kv/{key}"), r#"{"value":1}"#).await.0 == 200).then_some(())
+        })
+        .await;
+        for watcher in &mut watchers {
+            let mut text = String::new();
+            let received = async {
+                while !text.contains(key) {
+                    text += str::from_utf8(&watcher.chunk().await.unwrap().unwrap()).unwrap();
+                }
+            };
+            tokio::time::timeout(DEADLINE, received).await.unwrap();
+        }
+        // A call that times out on a busy machine causes a further log-in.
+        let log_ins = log_ins(&etcd).await;
+        assert!(log_ins < WATCHERS / 2, "{key}: {log_ins} log-ins");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failure_that_a_retry_would_meet_again_is_no_503() {
+    let Some(mut etcd) = Etcd::new(1) else { return };
+    etcd.start(&["--max-request-bytes=10000"]);
+    let client = Client::on(&etcd.backends(), &[]).await;
+    client.until_ready().await;
+    for bytes in [20_000, 900_000] {
+        let body = json!({"value": "x".repeat(bytes)}).to_string();
+        let (status, answer) = client.put_raw("/kv/k", body).await;
+        assert_eq!(status, 413, "{answer}");
+    }
+    client.put("damaged", json!(1)).await;
+    let keys = etcd.control(&["get", "--prefix", "/", "--keys-only", "--hex"]).unwrap();
+    let bytes = |line: &str| -> Vec<u8> {
+        let digits = line.split("\\x").skip(1);
+        digits.map(|byte| u8::from_str_radix(byte, 16).unwrap()).collect()
+    };
+    let cell = keys.lines().map(bytes).find(|key| key.ends_with(b"damaged")).unwrap();
+    etcd.control(&["put", str::from_utf8(&cell).unwrap(), "foreign"])
+        .unwrap();
+    for (status, answer) in [client.get("/kv/damaged").await, client.delete("/kv/damaged").await] {
+        assert!(status == 500 && answer["outcome"].is_null(), "{status} {answer}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_needs_rights_only_for_its_namespace() {
+    let Some(etcd) = etcd_with_user(&["--bcrypt-cost=4"]) else {
+        return;
+    };
+    let run = |command: &str| etcd.control(&command.split(' ').collect::<Vec<_>>()).unwrap();
     let front = async |namespace, password| {
         Client::on(
             &format!("{}/{namespace}", etcd.backends()),

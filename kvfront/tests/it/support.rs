@@ -272,7 +272,7 @@ pub(crate) fn now() -> HlcTime {
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) base: String,
-    http: reqwest::Client,
+    pub(crate) http: reqwest::Client,
 }
 
 /// Status and body of an answer.

@@ -6,59 +6,108 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use axum::extract::State;
-use kv_api::{BatchAnswer, BatchBody, BatchOp, CasBody, PutBody};
+use axum::http::StatusCode;
+use kv_api::{CasAnswer, Item, LockAnswer, OkAnswer, Operation, PutAnswer, ReceivedBatch};
 use serde::Serialize;
 use serde_json::Value;
 use service::http::{ApiError, Json, detached};
 use tokio::task::JoinSet;
 
+use super::routes::{NodeChecks, UNNAMED};
 use super::{broken_rule, ops};
 use crate::node::Node;
 
-/// Status of an operation that an ordered batch skipped because an earlier one failed (424 Failed Dependency).
-const NOT_RUN: u16 = 424;
+/// Like [`kv_api::BatchAnswer`], with typed results, so that values keep their text.
+#[derive(Serialize)]
+pub(super) struct Results {
+    results: Vec<OpResult>,
+}
+
+/// The status and body that the operation's own route would answer.
+#[derive(Serialize)]
+struct OpResult {
+    #[serde(flatten)]
+    body: Body,
+    status: u16,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Body {
+    Item(Item),
+    Put(PutAnswer),
+    Cas(CasAnswer),
+    Lock(LockAnswer),
+    Unlock(OkAnswer),
+    Error(Value),
+}
+
+impl OpResult {
+    fn is_done(&self) -> bool {
+        match &self.body {
+            Body::Item(_) => true,
+            Body::Put(PutAnswer { ok, .. })
+            | Body::Cas(CasAnswer { ok, .. })
+            | Body::Lock(LockAnswer { ok, .. })
+            | Body::Unlock(OkAnswer { ok }) => *ok,
+            Body::Error(_) => false,
+        }
+    }
+}
+
+impl From<ApiError> for OpResult {
+    fn from(error: ApiError) -> Self {
+        Self {
+            body: Body::Error(error.body()),
+            status: error.status.as_u16(),
+        }
+    }
+}
 
 pub(super) async fn batch(
     State(node): State<Arc<Node>>,
-    Json(body): Json<BatchBody>,
-) -> Result<Json<BatchAnswer>, ApiError> {
+    NodeChecks(checks): NodeChecks,
+    Json(body): Json<ReceivedBatch>,
+) -> Result<Json<Results>, ApiError> {
     let count = body.ops.len();
     if count > kv_api::MAX_BATCH_OPS {
         let detail = format!("ops: {count} operations; at most {} are taken", kv_api::MAX_BATCH_OPS);
         return Err(ApiError::too_large(detail));
     }
+    checks.batch(&body)?;
+    if body.ops.iter().any(|received| received.request_id.is_some()) {
+        checks.warnings.add(UNNAMED);
+    }
+    let ops = body.ops.into_iter().map(|received| received.op).collect();
     // Runs to its end even if the client disconnects: the operations of an ordered batch belong together.
     let results = detached(async move {
         if body.ordered {
-            Ok(ordered(&node, body.ops).await)
+            Ok(ordered(&node, ops).await)
         } else {
-            side_by_side(&node, body.ops).await
+            side_by_side(&node, ops).await
         }
     });
-    Ok(Json(BatchAnswer {
+    Ok(Json(Results {
         results: results.await?,
     }))
 }
 
-async fn ordered(node: &Node, ops: Vec<BatchOp>) -> Vec<Value> {
-    let mut results = Vec::with_capacity(ops.len());
-    let mut stopped = false;
+async fn ordered(node: &Node, ops: Vec<Operation>) -> Vec<OpResult> {
+    let mut results: Vec<OpResult> = Vec::with_capacity(ops.len());
     for op in ops {
-        if stopped {
+        results.push(if results.last().is_none_or(OpResult::is_done) {
+            run(node, op).await
+        } else {
             let detail = "not run: an operation before it failed or was refused";
-            results.push(serde_json::json!({ "status": NOT_RUN, "detail": detail }));
-            continue;
-        }
-        let result = run(node, op).await;
-        stopped = result["status"] != 200 || result["ok"] == false;
-        results.push(result);
+            ApiError::new(StatusCode::FAILED_DEPENDENCY, detail).into()
+        });
     }
     results
 }
 
-async fn side_by_side(node: &Arc<Node>, ops: Vec<BatchOp>) -> Result<Vec<Value>, ApiError> {
-    let mut results = vec![Value::Null; ops.len()];
-    let mut by_target: HashMap<(String, bool), Vec<(usize, BatchOp)>> = HashMap::new();
+async fn side_by_side(node: &Arc<Node>, ops: Vec<Operation>) -> Result<Vec<OpResult>, ApiError> {
+    let mut results = Vec::with_capacity(ops.len());
+    let mut by_target: HashMap<(String, bool), Vec<(usize, Operation)>> = HashMap::new();
     for (place, op) in ops.into_iter().enumerate() {
         let (key, is_lock) = op.target();
         by_target
@@ -79,60 +128,28 @@ async fn side_by_side(node: &Arc<Node>, ops: Vec<BatchOp>) -> Result<Vec<Value>,
     }
     while let Some(done) = running.join_next().await {
         let died = |_| ApiError::internal("the server failed while handling this batch").with("outcome", "unknown");
-        for (place, result) in done.map_err(died)? {
-            results[place] = result;
-        }
+        results.extend(done.map_err(died)?);
     }
-    Ok(results)
+    results.sort_unstable_by_key(|(place, _)| *place);
+    Ok(results.into_iter().map(|(_, result)| result).collect())
 }
 
-async fn run(node: &Node, op: BatchOp) -> Value {
-    let (key, _) = op.target();
-    if let Err(error) = kv_api::check_key(key) {
-        return shown::<()>(Err(broken_rule(&error)));
+async fn run(node: &Node, op: Operation) -> OpResult {
+    if let Err(error) = kv_api::check_key(op.target().0) {
+        return broken_rule(&error).into();
     }
-    match op {
-        BatchOp::Get { key } => shown(ops::get(node, &key).await),
-        BatchOp::Put {
-            key,
-            value,
-            ttl_sec,
-            fence,
-        } => shown(ops::put(node, &key, PutBody { value, ttl_sec, fence }).await),
-        BatchOp::Cas {
-            key,
-            old,
-            version,
-            new,
-            fence,
-        } => {
-            let body = CasBody {
-                key,
-                old,
-                version,
-                new,
-                fence,
-            };
-            shown(ops::cas(node, body).await)
+    let body = match op {
+        Operation::Get(key) => ops::get(node, &key).await.map(Body::Item),
+        Operation::Put(key, body) => ops::put(node, &key, body, None).await.map(Body::Put),
+        Operation::Cas(body) => ops::cas(node, body).await.map(Body::Cas),
+        Operation::Delete(key, query) => ops::delete(node, &key, &query, None).await.map(Body::Cas),
+        Operation::Lock(name, query) => {
+            let answer = ops::acquire(node, &name, query.ttl_sec, query.owner.as_deref()).await;
+            answer.map(Body::Lock)
         }
-        BatchOp::Delete { key, version } => shown(ops::delete(node, &key, version.as_ref()).await),
-        BatchOp::Lock { key, ttl_sec, owner } => shown(ops::acquire(node, &key, ttl_sec, owner.as_deref()).await),
-        BatchOp::Unlock { key, token } => shown(ops::release(node, &key, token.as_deref()).await),
-    }
-}
-
-/// The status and body that the operation's own route would answer.
-fn shown<T: Serialize>(result: Result<T, ApiError>) -> Value {
-    let (status, body) = match result {
-        Ok(answer) => match serde_json::to_value(&answer) {
-            Ok(body) => (200, body),
-            Err(error) => (500, serde_json::json!({ "detail": error.to_string() })),
-        },
-        Err(error) => (error.status.as_u16(), error.body()),
+        Operation::Unlock(name, query) => ops::release(node, &name, query.token.as_deref())
+            .await
+            .map(Body::Unlock),
     };
-    let Value::Object(mut body) = body else {
-        return serde_json::json!({ "status": status });
-    };
-    body.insert("status".to_owned(), status.into());
-    Value::Object(body)
+    body.map_or_else(OpResult::from, |body| OpResult { body, status: 200 })
 }

@@ -7,10 +7,11 @@ use std::hash::Hasher;
 use std::sync::Arc;
 
 use kv_api::{
-    CasAnswer, CasBody, Item, LockAnswer, OkAnswer, PutAnswer, PutBody, RawValue, ScanAnswer, ScanQuery,
-    StoredEnvelope, Version,
+    CasAnswer, CasRequest, DeleteQuery, Item, LockAnswer, OkAnswer, PutAnswer, PutBody, RawValue, ScanAnswer,
+    ScanQuery, StoredEnvelope, Version,
 };
-use register::change::{Answer, Command, Expect};
+use kv_http::{VERSION_AND_PRECONDITION, precondition_failed};
+use register::change::{Answer, Command, ExactJson, Expect, Precondition};
 use register::message::{List, Reply, Request};
 use register::{Ballot, HlcTime, Key, Lineage, RequestId, State};
 use service::http::ApiError;
@@ -61,22 +62,52 @@ fn item(name: &str, accepted: Ballot, state: Option<&State>, now_unix_ms: u64) -
 }
 
 /// `PUT /kv/{key}`
-pub(super) async fn put(node: &Node, name: &str, body: PutBody) -> Result<PutAnswer, ApiError> {
+pub(super) async fn put(
+    node: &Node,
+    name: &str,
+    body: PutBody,
+    precondition: Option<Precondition>,
+) -> Result<PutAnswer, ApiError> {
     check_value(node, &body.value)?;
     if let Some(envelope) = as_envelope(&body.value) {
+        if precondition.is_some() {
+            return Err(ApiError::invalid(
+                "If-Match, If-None-Match: a replica write is ordered by its own time; put the plain value to use them",
+            ));
+        }
         return put_replica(node, name, &body, &envelope).await;
     }
-    let ttl_ms = body
-        .ttl_sec
-        .map(kv_api::ttl_ms)
-        .transpose()
-        .map_err(|error| broken_rule(&error))?;
-    let command = Command::Put {
-        value: body.value.get().into(),
+    let (value, ttl_ms, fence) = (body.value.get().into(), ttl_ms(body.ttl_sec)?, body.fence);
+    put_answer(match precondition {
+        None => change(node, Key::data(name), Command::Put { value, ttl_ms, fence }).await?,
+        Some(precondition) => write_if(node, name, precondition, Some(value), ttl_ms, fence).await?,
+    })
+}
+
+/// Writes or removes a value if the precondition holds, and gives 412 otherwise.
+async fn write_if(
+    node: &Node,
+    name: &str,
+    precondition: Precondition,
+    new: Option<Arc<str>>,
+    ttl_ms: Option<u64>,
+    fence: Option<u64>,
+) -> Result<Answer, ApiError> {
+    let command = Command::WriteIf {
+        expect: Expect::Versions(precondition),
+        new,
         ttl_ms,
-        fence: body.fence,
+        fence,
     };
-    put_answer(change(node, Key::data(name), command).await?)
+    match change(node, Key::data(name), command).await? {
+        Answer::NotSwapped { version, .. } => Err(precondition_failed(version)),
+        answer => Ok(answer),
+    }
+}
+
+fn ttl_ms(ttl_sec: Option<f64>) -> Result<Option<u64>, ApiError> {
+    let ttl_ms = ttl_sec.map(kv_api::ttl_ms).transpose();
+    ttl_ms.map_err(|error| broken_rule(&error))
 }
 
 /// A single node has one copy, and wants no more.
@@ -85,7 +116,9 @@ fn put_answer(answer: Answer) -> Result<PutAnswer, ApiError> {
 }
 
 fn as_envelope(value: &RawValue) -> Option<StoredEnvelope> {
-    serde_json::from_str(value.get()).ok()
+    // serde would also read an array such as `[41.9, 12.5]` as an envelope.
+    let object = Some(value.get()).filter(|text| text.starts_with('{'))?;
+    serde_json::from_str(object).ok()
 }
 
 /// Decides which of two values with the same timestamp is the later one. Nodes of all versions and builds must compute the same number. So
@@ -181,24 +214,34 @@ async fn put_replica(
 }
 
 /// `DELETE /kv/{key}`
-pub(super) async fn delete(node: &Node, name: &str, version: Option<&Version>) -> Result<CasAnswer, ApiError> {
-    let version = version.map(parse_version).transpose()?;
-    let command = Command::Delete { version, fence: None };
-    CasAnswer::of_delete(change(node, Key::data(name), command).await?).map_err(internal)
+pub(super) async fn delete(
+    node: &Node,
+    name: &str,
+    query: &DeleteQuery,
+    precondition: Option<Precondition>,
+) -> Result<CasAnswer, ApiError> {
+    let (version, fence) = (query.version.as_ref().map(parse_version).transpose()?, query.fence);
+    let answer = match precondition {
+        None => change(node, Key::data(name), Command::Delete { version, fence }).await?,
+        Some(_) if version.is_some() => return Err(ApiError::invalid(VERSION_AND_PRECONDITION)),
+        Some(precondition) => write_if(node, name, precondition, None, None, fence).await?,
+    };
+    CasAnswer::of_delete(answer).map_err(internal)
 }
 
 /// `POST /kv/cas`
-pub(super) async fn cas(node: &Node, body: CasBody) -> Result<CasAnswer, ApiError> {
+pub(super) async fn cas(node: &Node, body: CasRequest) -> Result<CasAnswer, ApiError> {
     kv_api::check_key(&body.key).map_err(|error| broken_rule(&error))?;
     check_value(node, &body.new)?;
     let expect = match (body.old, body.version) {
         (Some(_), Some(_)) => return Err(ApiError::invalid("old, version: only one of them may be given")),
-        (old, None) => Expect::Value(old.unwrap_or(serde_json::Value::Null)),
+        (old, None) => Expect::Exact(ExactJson::new(old.as_deref().map_or("null", RawValue::get))),
         (None, Some(version)) => Expect::Version(version.as_ref().map(parse_version).transpose()?),
     };
-    let command = Command::Cas {
+    let command = Command::WriteIf {
         expect,
-        new: body.new.get().into(),
+        new: Some(body.new.get().into()),
+        ttl_ms: ttl_ms(body.ttl_sec)?,
         fence: body.fence,
     };
     CasAnswer::of_cas(change(node, Key::data(&body.key), command).await?).map_err(internal)

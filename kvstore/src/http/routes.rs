@@ -5,9 +5,10 @@ use std::sync::Arc;
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use kv_api::{
-    AcquireQuery, CasAnswer, CasBody, Item, LockAnswer, OkAnswer, PutAnswer, PutBody, ReleaseQuery, RenewQuery,
-    ScanAnswer, ScanQuery,
+    AcquireQuery, CasAnswer, CasRequest, DeleteQuery, Item, LockAnswer, OkAnswer, PutAnswer, PutBody, ReleaseQuery,
+    RenewQuery, ScanAnswer, ScanQuery,
 };
+use kv_http::{Call, Checks, NoBody, QueryOrBody};
 use service::http::{ApiError, Json, Query};
 
 use super::{broken_rule, ops};
@@ -33,30 +34,71 @@ impl<S: Sync> FromRequestParts<S> for InPath {
     }
 }
 
+/// The warning for a change with a request id.
+pub(super) const UNNAMED: &str = "a request id is ignored here; only kvfront applies a repeated change once";
+
+/// The checks of a change. They also warn of a request id.
+pub(super) struct NodeChecks(pub(super) Checks);
+
+impl<S: Sync> FromRequestParts<S> for NodeChecks {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
+        let checks = Checks::from_request_parts(parts, state).await?;
+        if parts.headers.contains_key(kv_api::REQUEST_ID_HEADER) {
+            checks.warnings.add(UNNAMED);
+        }
+        Ok(Self(checks))
+    }
+}
+
 /// `GET /kv/{key}`
-pub(super) async fn get(State(node): SharedNode, InPath(key): InPath) -> Answer<Item> {
+pub(super) async fn get(State(node): SharedNode, InPath(key): InPath, checks: Checks) -> Answer<Item> {
+    checks.unconditional(Call::Get)?;
     ops::get(&node, &key).await.map(Json)
 }
 
 /// `PUT /kv/{key}`
-pub(super) async fn put(State(node): SharedNode, InPath(key): InPath, Json(body): Json<PutBody>) -> Answer<PutAnswer> {
-    ops::put(&node, &key, body).await.map(Json)
+pub(super) async fn put(
+    State(node): SharedNode,
+    InPath(key): InPath,
+    NodeChecks(checks): NodeChecks,
+    Json(body): Json<PutBody>,
+) -> Answer<PutAnswer> {
+    let precondition = checks.conditional(Call::Put)?;
+    ops::put(&node, &key, body, precondition).await.map(Json)
 }
 
 /// `DELETE /kv/{key}`
-pub(super) async fn delete(State(node): SharedNode, InPath(key): InPath) -> Answer<OkAnswer> {
-    ops::delete(&node, &key, None)
-        .await
-        .map(|answer| Json(OkAnswer { ok: answer.ok }))
+pub(super) async fn delete(
+    State(node): SharedNode,
+    InPath(key): InPath,
+    Query(query): Query<DeleteQuery>,
+    NodeChecks(checks): NodeChecks,
+    _: NoBody,
+) -> Answer<CasAnswer> {
+    let precondition = checks.conditional(Call::Delete)?;
+    ops::delete(&node, &key, &query, precondition).await.map(Json)
 }
 
 /// `POST /kv/cas`
-pub(super) async fn cas(State(node): SharedNode, Json(body): Json<CasBody>) -> Answer<CasAnswer> {
+pub(super) async fn cas(
+    State(node): SharedNode,
+    NodeChecks(checks): NodeChecks,
+    Json(body): Json<CasRequest>,
+) -> Answer<CasAnswer> {
+    checks.unconditional(Call::Cas)?;
     ops::cas(&node, body).await.map(Json)
 }
 
 /// `GET /kv?prefix=…`
-pub(super) async fn scan(State(node): SharedNode, Query(query): Query<ScanQuery>) -> Answer<ScanAnswer> {
+pub(super) async fn scan(
+    State(node): SharedNode,
+    Query(query): Query<ScanQuery>,
+    checks: Checks,
+    _: NoBody,
+) -> Answer<ScanAnswer> {
+    checks.unconditional(Call::List)?;
     ops::scan(&node, query).await.map(Json)
 }
 
@@ -64,8 +106,10 @@ pub(super) async fn scan(State(node): SharedNode, Query(query): Query<ScanQuery>
 pub(super) async fn acquire(
     State(node): SharedNode,
     InPath(key): InPath,
-    Query(query): Query<AcquireQuery>,
+    NodeChecks(checks): NodeChecks,
+    QueryOrBody(query): QueryOrBody<AcquireQuery>,
 ) -> Answer<LockAnswer> {
+    checks.unconditional(Call::Acquire)?;
     ops::acquire(&node, &key, query.ttl_sec, query.owner.as_deref())
         .await
         .map(Json)
@@ -75,8 +119,10 @@ pub(super) async fn acquire(
 pub(super) async fn release(
     State(node): SharedNode,
     InPath(key): InPath,
-    Query(query): Query<ReleaseQuery>,
+    NodeChecks(checks): NodeChecks,
+    QueryOrBody(query): QueryOrBody<ReleaseQuery>,
 ) -> Answer<OkAnswer> {
+    checks.unconditional(Call::Release)?;
     ops::release(&node, &key, query.token.as_deref()).await.map(Json)
 }
 
@@ -84,7 +130,9 @@ pub(super) async fn release(
 pub(super) async fn renew(
     State(node): SharedNode,
     InPath(key): InPath,
-    Query(query): Query<RenewQuery>,
+    NodeChecks(checks): NodeChecks,
+    QueryOrBody(query): QueryOrBody<RenewQuery>,
 ) -> Answer<LockAnswer> {
+    checks.unconditional(Call::Renew)?;
     ops::renew(&node, &key, &query.token, query.ttl_sec).await.map(Json)
 }

@@ -15,6 +15,8 @@ use crate::{Connection, Error, Security};
 const STATUS_EVERY: Duration = Duration::from_millis(200);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(600);
 const METRICS_EVERY: Duration = Duration::from_secs(10);
+/// For a member that hides its status, the metrics also tell its size and who leads.
+const METRICS_WITHOUT_STATUS_EVERY: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// A client of a cluster. [`Cluster::follow`] must run beside its calls.
@@ -95,11 +97,14 @@ impl Cluster {
     async fn follow_metrics(&self, member: usize) {
         let mut health = self.health.subscribe();
         while health.wait_for(|all| all[member].is_up()).await.is_ok() {
-            let measured = self.members[member].quota_and_clock().await;
+            let measured = self.members[member].measure().await;
             self.health.send_modify(|all| {
                 let health = &mut all[member];
                 match measured {
-                    Some((quota, clock)) => (health.quota_bytes, health.clock) = (quota, Some(clock)),
+                    Some(figures) => {
+                        health.quota_bytes = figures.quota_bytes;
+                        health.clock = figures.clock.or(health.clock);
+                    }
                     None if health.is_measured => {}
                     None => tracing::warn!(
                         member = health.url,
@@ -108,7 +113,12 @@ impl Cluster {
                 }
                 health.is_measured = true;
             });
-            sleep(METRICS_EVERY).await;
+            if self.members[member].hides_status() {
+                self.members[member].list_alarms(CALL_TIMEOUT).await;
+                sleep(METRICS_WITHOUT_STATUS_EVERY).await;
+            } else {
+                sleep(METRICS_EVERY).await;
+            }
         }
     }
 

@@ -48,26 +48,36 @@ impl Connection {
     /// # Errors
     /// [`Error::Unreachable`], or the member's refusal of the user.
     pub fn open<'a>(address: &'a str, security: &'a Security) -> BoxFuture<'a, Result<Self, Error>> {
-        Box::pin(Self::log_in(address, security))
+        Box::pin(async move { Self::connect(address, security).await?.log_in(security).await })
     }
 
-    async fn log_in(address: &str, security: &Security) -> Result<Self, Error> {
-        let connected = Self::connect(address, security.tls.as_ref()).await;
-        let mut connection = connected.map_err(|error| Error::Unreachable(format!("{address}: {error}")))?;
+    /// Connects without logging in.
+    pub(crate) async fn connect(address: &str, security: &Security) -> Result<Self, Error> {
+        let connected = Box::pin(Self::handshake(address, security.tls.as_ref())).await;
+        connected.map_err(|error| Error::Unreachable(format!("{address}: {error}")))
+    }
+
+    pub(crate) async fn log_in(mut self, security: &Security) -> Result<Self, Error> {
         if let Some((name, password)) = security.login.clone() {
-            let answer = match connection.call(&AuthenticateRequest { name, password }).await {
+            let answer = match self.call(&AuthenticateRequest { name, password }).await {
                 // This lets an operator configure the user before running `etcdctl auth enable`.
-                Err(error) if error.says("authentication is not enabled") => return Ok(connection),
+                Err(error) if error.says("authentication is not enabled") => return Ok(self),
                 answer => answer?,
             };
             let mut token = HeaderValue::try_from(answer.token).map_err(unreadable)?;
             token.set_sensitive(true);
-            connection.token = Some(token);
+            self.token = Some(token);
         }
-        Ok(connection)
+        Ok(self)
     }
 
-    async fn connect(address: &str, tls: Option<&Tls>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
+    /// A token belongs to a user, and is valid on any connection.
+    pub(crate) fn with_token_of(mut self, other: &Self) -> Self {
+        self.token.clone_from(&other.token);
+        self
+    }
+
+    async fn handshake(address: &str, tls: Option<&Tls>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         let address: Authority = address.parse()?;

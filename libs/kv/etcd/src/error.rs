@@ -42,6 +42,12 @@ impl Error {
         self.says("database space exceeded")
     }
 
+    /// Whether the request exceeds `--max-request-bytes`. etcd and its gRPC server each have a message for that.
+    #[must_use]
+    pub fn is_request_too_large(&self) -> bool {
+        self.says("request is too large") || self.says("received message larger than max")
+    }
+
     /// Whether the error message contains this text. Many of etcd's errors differ only in their messages.
     pub(crate) fn says(&self, words: &str) -> bool {
         matches!(self, Self::Status { message, .. } if message.contains(words))

@@ -4,14 +4,20 @@
 //! - [`Connection`]: gRPC with one member.
 //! - [`Cluster`]: follows the health of all members, and sends each call to the best one. It never sends a call twice.
 
+mod backoff;
 mod cluster;
 mod connection;
 mod error;
 mod member;
 pub mod messages;
-#[cfg(feature = "testing")]
+mod pages;
+mod session;
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
+#[cfg(test)]
+mod tests;
 
+pub use backoff::Backoff;
 pub use cluster::{Cluster, Watch};
 pub use connection::{Connection, Security};
 pub use error::Error;

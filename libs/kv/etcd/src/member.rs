@@ -1,21 +1,16 @@
 //! One member: the connection to it, and what it says about itself.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
-use http_client::{Client, Credentials, Options};
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::error::PERMISSION_DENIED;
-use crate::messages::{Call, RangeRequest, StatusRequest, StatusResponse};
+use crate::messages::{AlarmRequest, Call, RangeRequest, StatusRequest, StatusResponse};
+use crate::pages::{self, Figures};
+use crate::session::Session;
 use crate::{Connection, Error, Security};
-
-/// Long enough for a log-in: etcd checks passwords with a slow hash.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A wrong password must not keep etcd busy with that hash.
-const LOGIN_PAUSE: Duration = Duration::from_secs(1);
-const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Stands for the id of a leader that is not known.
 const SOME_LEADER: u64 = u64::MAX;
@@ -66,133 +61,113 @@ impl Health {
     }
 }
 
+/// What stands in for the status of a member that shows it only to the role `root`.
+#[derive(Default)]
+struct Substitute {
+    is_needed: bool,
+    figures: Figures,
+    alarms: Vec<String>,
+}
+
 pub(crate) struct Member {
-    address: String,
-    security: Security,
-    connection: Mutex<Option<Connection>>,
-    /// The last refusal of our user, and its time.
-    refusal: Mutex<Option<(Error, Instant)>>,
+    session: Session,
+    substitute: Mutex<Substitute>,
 }
 
 impl Member {
     pub(crate) fn new(address: String, security: Security) -> Self {
         Self {
-            address,
-            security,
-            connection: Mutex::default(),
-            refusal: Mutex::default(),
+            session: Session::new(address, security),
+            substitute: Mutex::default(),
         }
     }
 
     pub(crate) fn url(&self) -> String {
-        format!(
-            "{}://{}",
-            if self.security.tls.is_some() { "https" } else { "http" },
-            self.address
-        )
+        let Session { address, security, .. } = &self.session;
+        format!("{}://{address}", if security.tls.is_some() { "https" } else { "http" })
     }
 
-    /// Opens a further connection.
+    /// Opens a further connection, without a log-in of its own.
     pub(crate) async fn open(&self) -> Result<Connection, Error> {
-        if let Some((refusal, at)) = &*self.refusal.lock().await
-            && at.elapsed() < LOGIN_PAUSE
-        {
-            return Err(refusal.clone());
-        }
-        let opened = timeout(
-            CONNECT_TIMEOUT,
-            Box::pin(Connection::open(&self.address, &self.security)),
-        )
-        .await;
-        if let Ok(Err(refusal)) = &opened
-            && refusal.is_lasting()
-        {
-            *self.refusal.lock().await = Some((refusal.clone(), Instant::now()));
-        }
-        opened.unwrap_or_else(|_| {
-            Err(Error::Unreachable(format!(
-                "{}: no connection within {CONNECT_TIMEOUT:?}",
-                self.address
-            )))
-        })
+        self.session.extra_connection().await
     }
 
     /// Calls it over the shared connection.
     pub(crate) async fn call<C: Call>(&self, request: &C, within: Duration) -> Result<C::Response, Error> {
-        let connection = match &mut *self.connection.lock().await {
-            Some(connection) => connection.clone(),
-            none => none.insert(self.open().await?).clone(),
-        };
-        let late = |_| Err(Error::Lost(format!("{} was silent for {within:?}", self.address)));
+        let connection = self.session.connection().await?;
+        let address = &self.session.address;
+        let late = |_| Err(Error::Lost(format!("{address} was silent for {within:?}")));
         let answer = timeout(within, connection.call(request)).await.unwrap_or_else(late);
-        if answer.as_ref().is_err_and(Error::needs_new_connection)
-            && let Ok(mut shared) = self.connection.try_lock()
+        if let Err(error) = &answer
+            && error.needs_new_connection()
         {
-            shared.take_if(|shared| shared.is_same(&connection));
+            self.session.discard(&connection, error);
         }
         answer
     }
 
-    /// Its status. Some releases show that only to the role `root`. A read of `own_key` then tells whether it has a leader.
+    /// Its status. Some releases show that only to the role `root`. A read of `own_key` then tells whether it has a leader, and the rest
+    /// comes from [`Self::measure`] and [`Self::list_alarms`].
     pub(crate) async fn status(&self, own_key: &Bytes, within: Duration) -> Result<StatusResponse, Error> {
-        match self.call(&StatusRequest {}, within).await {
-            Err(Error::Status {
-                code: PERMISSION_DENIED,
-                ..
-            }) => {
-                let header = self
-                    .call(
-                        &RangeRequest {
-                            key: own_key.clone(),
-                            ..RangeRequest::default()
-                        },
-                        within,
-                    )
-                    .await?
-                    .header;
-                Ok(StatusResponse {
-                    leader: SOME_LEADER,
-                    raft_term: header.unwrap_or_default().raft_term,
-                    ..StatusResponse::default()
-                })
-            }
-            status => status,
+        let status = self.call(&StatusRequest {}, within).await;
+        if !is_denied(&status) {
+            self.substitute().is_needed &= status.is_err();
+            return status;
+        }
+        let read = RangeRequest {
+            key: own_key.clone(),
+            ..RangeRequest::default()
+        };
+        let header = self.call(&read, within).await?.header.unwrap_or_default();
+        let substitute = &mut *self.substitute();
+        substitute.is_needed = true;
+        let Substitute { figures, alarms, .. } = substitute;
+        Ok(StatusResponse {
+            version: figures.version.clone(),
+            db_size: figures.db_bytes.unwrap_or(0).cast_signed(),
+            leader: if figures.is_leader {
+                header.member_id
+            } else {
+                SOME_LEADER
+            },
+            raft_term: header.raft_term,
+            errors: alarms.iter().map(|alarm| format!("alarm:{alarm}")).collect(),
+            is_learner: false,
+            header: Some(header),
+        })
+    }
+
+    /// Whether it denied the last request for its status.
+    pub(crate) fn hides_status(&self) -> bool {
+        self.substitute().is_needed
+    }
+
+    /// Reads its metrics. Only they have its clock, and its quota before etcd 3.6.
+    pub(crate) async fn measure(&self) -> Option<Figures> {
+        let figures = pages::figures(&self.url(), &self.session.security).await?;
+        self.substitute().figures = figures.clone();
+        Some(figures)
+    }
+
+    /// Renews the alarms for a status that is hidden. After a failure the last ones stay.
+    pub(crate) async fn list_alarms(&self, within: Duration) {
+        let listed = self.call(&AlarmRequest {}, within).await;
+        let alarms = if is_denied(&listed) {
+            pages::alarms(&self.url(), &self.session.security).await
+        } else {
+            let listed = listed.ok().map(|listed| listed.alarms.into_iter());
+            listed.map(|alarms| alarms.map(|alarm| alarm.name().to_owned()).collect())
+        };
+        if let Some(alarms) = alarms {
+            self.substitute().alarms = alarms;
         }
     }
 
-    /// Its quota and its clock. Only its metrics page has them: the status has no clock, and no quota before etcd 3.6.
-    pub(crate) async fn quota_and_clock(&self) -> Option<(Option<u64>, (SystemTime, Instant))> {
-        let credentials = Credentials {
-            authorization: None,
-            tls: self.security.tls.clone().unwrap_or_default(),
-        };
-        let client = Client::new(
-            &credentials,
-            Options {
-                is_foreign: true,
-                ..Options::new(METRICS_TIMEOUT, METRICS_TIMEOUT)
-            },
-        );
-        let asked_at = Instant::now();
-        let answer = client.get(format!("{}/metrics", self.url())).send().await.ok()?;
-        // A late answer says nothing about the clock.
-        let date = answer
-            .headers()
-            .get(http::header::DATE)
-            .filter(|_| asked_at.elapsed() < Duration::from_secs(1))?;
-        let time = httpdate::parse_http_date(date.to_str().ok()?).ok()?;
-        let text = String::from_utf8(answer.bytes().await.ok()?).ok()?;
-        let quota = text.lines().find_map(|line| {
-            line.strip_prefix("etcd_server_quota_backend_bytes ")?
-                .parse::<f64>()
-                .ok()
-        });
-        #[expect(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "a positive number of bytes"
-        )]
-        let quota = quota.filter(|bytes| *bytes > 0.0).map(|bytes| bytes as u64);
-        Some((quota, (time, asked_at)))
+    fn substitute(&self) -> MutexGuard<'_, Substitute> {
+        self.substitute.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn is_denied<T>(answer: &Result<T, Error>) -> bool {
+    matches!(answer, Err(Error::Status { code, .. }) if *code == PERMISSION_DENIED)
 }

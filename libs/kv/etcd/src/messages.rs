@@ -183,6 +183,34 @@ pub struct StatusResponse {
     pub is_learner: bool,
 }
 
+/// Lists all alarms: the fields that are left out default to `GET`.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct AlarmRequest {}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct AlarmResponse {
+    #[prost(message, repeated, tag = "2")]
+    pub alarms: Vec<AlarmMember>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct AlarmMember {
+    #[prost(int32, tag = "2")]
+    pub alarm: i32,
+}
+
+impl AlarmMember {
+    /// The name of its `AlarmType`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self.alarm {
+            1 => "NOSPACE",
+            2 => "CORRUPT",
+            _ => "UNKNOWN",
+        }
+    }
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub struct AuthenticateRequest {
     #[prost(string, tag = "1")]
@@ -283,6 +311,11 @@ impl Call for StatusRequest {
     fn needs_leader(&self) -> bool {
         false
     }
+}
+
+impl Call for AlarmRequest {
+    type Response = AlarmResponse;
+    const PATH: &str = "/etcdserverpb.Maintenance/Alarm";
 }
 
 impl Call for AuthenticateRequest {

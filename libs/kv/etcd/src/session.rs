@@ -1,0 +1,139 @@
+//! The connection to a member, and the one log-in that all calls and watches share.
+//!
+//! etcd checks passwords with a slow hash, so many log-ins at once leave it no time for anything else.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures_util::future::{BoxFuture, FutureExt as _, Shared};
+use tokio::time::timeout;
+
+use crate::{Backoff, Connection, Error, Security};
+
+/// How long a caller waits for a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A log-in outlasts its callers. Otherwise a busy member would get the next one while it still hashes for the last.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause after a log-in that failed or did not last.
+const LOGIN_PAUSE_FIRST: Duration = Duration::from_millis(100);
+const LOGIN_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+type Opening = Shared<BoxFuture<'static, Result<Connection, Error>>>;
+
+enum State {
+    Closed,
+    /// Any caller drives it, so it survives the one that began it.
+    Opening(Opening),
+    Open {
+        connection: Connection,
+        since: Instant,
+    },
+    /// Callers get the last error.
+    Paused {
+        error: Error,
+        until: Instant,
+    },
+}
+
+struct Inner {
+    state: State,
+    backoff: Backoff,
+}
+
+impl Inner {
+    fn pause(&mut self, error: &Error) {
+        self.state = State::Paused {
+            error: error.clone(),
+            until: Instant::now() + self.backoff.next_pause(),
+        };
+    }
+}
+
+pub(crate) struct Session {
+    pub(crate) address: String,
+    pub(crate) security: Security,
+    inner: Mutex<Inner>,
+}
+
+impl Session {
+    pub(crate) fn new(address: String, security: Security) -> Self {
+        let inner = Mutex::new(Inner {
+            state: State::Closed,
+            backoff: Backoff::new(LOGIN_PAUSE_FIRST, LOGIN_PAUSE_MAX),
+        });
+        Self {
+            address,
+            security,
+            inner,
+        }
+    }
+
+    /// The shared connection. Cancel-safe.
+    pub(crate) async fn connection(&self) -> Result<Connection, Error> {
+        let opening = match &mut self.inner().state {
+            State::Open { connection, .. } => return Ok(connection.clone()),
+            State::Paused { error, until } if Instant::now() < *until => return Err(error.clone()),
+            State::Opening(opening) => opening.clone(),
+            state @ (State::Closed | State::Paused { .. }) => {
+                let opening = open(self.address.clone(), self.security.clone()).boxed().shared();
+                *state = State::Opening(opening.clone());
+                opening
+            }
+        };
+        let opened = timeout(CONNECT_TIMEOUT, opening.clone()).await;
+        let opened = opened.map_err(|_| no_connection(&self.address))?;
+        let mut inner = self.inner();
+        if matches!(&inner.state, State::Opening(current) if current.ptr_eq(&opening)) {
+            match &opened {
+                Ok(connection) => {
+                    let (connection, since) = (connection.clone(), Instant::now());
+                    inner.state = State::Open { connection, since };
+                }
+                // No log-in was sent, and a member that returns should be used at once.
+                Err(Error::Unreachable(_)) => inner.state = State::Closed,
+                Err(error) => inner.pause(error),
+            }
+        }
+        opened
+    }
+
+    /// A further connection, with the token of the shared one.
+    pub(crate) async fn extra_connection(&self) -> Result<Connection, Error> {
+        let shared = self.connection().await?;
+        Ok(connect(&self.address, &self.security).await?.with_token_of(&shared))
+    }
+
+    /// Drops the shared connection after a call on `failed` has ended with `error`, unless it was replaced already.
+    pub(crate) fn discard(&self, failed: &Connection, error: &Error) {
+        let mut inner = self.inner();
+        let age = match &inner.state {
+            State::Open { connection, since } if connection.is_same(failed) => since.elapsed(),
+            _ => return,
+        };
+        if self.security.login.is_some() && age < LOGIN_PAUSE_MAX {
+            inner.pause(error);
+        } else {
+            inner.backoff.reset();
+            inner.state = State::Closed;
+        }
+    }
+
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn open(address: String, security: Security) -> Result<Connection, Error> {
+    let connection = connect(&address, &security).await?;
+    let logged_in = timeout(LOGIN_TIMEOUT, connection.log_in(&security)).await;
+    logged_in.map_err(|_| Error::Lost(format!("{address}: no log-in within {LOGIN_TIMEOUT:?}")))?
+}
+
+async fn connect(address: &str, security: &Security) -> Result<Connection, Error> {
+    let connected = timeout(CONNECT_TIMEOUT, Connection::connect(address, security)).await;
+    connected.map_err(|_| no_connection(address))?
+}
+
+fn no_connection(address: &str) -> Error {
+    Error::Unreachable(format!("{address}: no connection within {CONNECT_TIMEOUT:?}"))
+}

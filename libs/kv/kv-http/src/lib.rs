@@ -1,0 +1,14 @@
+//! What kvfront and kvstore check in a request besides its fields, so that no condition is dropped in silence.
+//!
+//! Each handler passes its [`Call`] to [`Checks`]. A condition or an expiry that the call would ignore rejects the request with 400. Any
+//! other unknown name is a warning.
+
+mod body;
+mod checks;
+mod limits;
+mod preconditions;
+
+pub use body::{LockOptions, NoBody, QueryOrBody};
+pub use checks::Checks;
+pub use limits::Call;
+pub use preconditions::{VERSION_AND_PRECONDITION, etag, precondition_failed};

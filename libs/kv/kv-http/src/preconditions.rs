@@ -1,0 +1,108 @@
+//! Versions as entity tags: `ETag`, `If-Match` and `If-None-Match` (RFC 9110, §13.1).
+
+use axum::http::header::ETAG;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use kv_api::Version;
+use register::Ballot;
+use register::change::VersionSet;
+use service::http::{ApiError, Warnings};
+
+pub(crate) const MATCH: &str = "If-Match";
+pub(crate) const NONE_MATCH: &str = "If-None-Match";
+
+/// Why a delete with two conditions is rejected: their refusals have different statuses.
+pub const VERSION_AND_PRECONDITION: &str = "version: give it or If-Match and If-None-Match, not both";
+
+/// Most characters of a header that an error repeats.
+const SHOWN_CHARS: usize = 100;
+
+/// The `ETag` of a version.
+#[must_use]
+pub fn etag(version: &Version) -> Option<HeaderValue> {
+    HeaderValue::try_from(format!("\"{}\"", version.0)).ok()
+}
+
+/// The 412 for a key that has the `current` version, or is absent.
+#[must_use]
+pub fn precondition_failed(current: Option<Ballot>) -> ApiError {
+    let error = |state: &str| {
+        let detail = format!("{MATCH} or {NONE_MATCH} does not hold: the key {state}; nothing was changed");
+        ApiError::new(StatusCode::PRECONDITION_FAILED, detail).with("ok", false)
+    };
+    let Some(version) = current.map(Version::from) else {
+        return error("is absent");
+    };
+    let error = error(&format!("has the version {}", version.0)).with("version", version.0.as_str());
+    match etag(&version) {
+        Some(etag) => error.with_header(ETAG, etag),
+        None => error,
+    }
+}
+
+/// `If-Match` compares strongly, so a weak tag matches nothing.
+pub(crate) fn if_match(headers: &HeaderMap, warnings: &Warnings) -> Result<VersionSet, ApiError> {
+    versions(headers, MATCH, |tag| {
+        if tag.is_weak {
+            warnings.add(format!(
+                "{MATCH}: a weak tag never matches; send the version without W/"
+            ));
+        }
+        !tag.is_weak
+    })
+}
+
+/// `If-None-Match` compares weakly.
+pub(crate) fn if_none_match(headers: &HeaderMap) -> Result<VersionSet, ApiError> {
+    versions(headers, NONE_MATCH, |_| true)
+}
+
+/// The versions in all lines of a header.
+fn versions(headers: &HeaderMap, name: &str, counts: impl Fn(&Tag) -> bool) -> Result<VersionSet, ApiError> {
+    let lines = headers.get_all(name).iter();
+    let lines: Vec<_> = lines.map(|line| String::from_utf8_lossy(line.as_bytes())).collect();
+    let list = lines.join(",");
+    if lines.iter().all(|line| line.trim() == "*") {
+        return Ok(VersionSet::Any);
+    }
+    let tags = parse_tags(&list).ok_or_else(|| {
+        let shown: String = list.chars().take(SHOWN_CHARS).collect();
+        let detail = format!("{name}: got {shown:?}; expected * without quotes, or a list of versions in quotes");
+        ApiError::malformed(detail).with("field", name)
+    })?;
+    let listed = tags.into_iter().filter(counts).filter_map(|tag| tag.version);
+    Ok(VersionSet::Listed(listed.collect()))
+}
+
+struct Tag {
+    /// `None` for a tag that this store never sends.
+    version: Option<Ballot>,
+    is_weak: bool,
+}
+
+/// `None` unless the list is well-formed and has a tag. A version may lack its quotes, as it does in response bodies.
+fn parse_tags(mut list: &str) -> Option<Vec<Tag>> {
+    const SEPARATORS: [char; 3] = [',', ' ', '\t'];
+    let mut tags = Vec::new();
+    loop {
+        list = list.trim_start_matches(SEPARATORS);
+        if list.is_empty() {
+            return (!tags.is_empty()).then_some(tags);
+        }
+        let weak = list.strip_prefix("W/");
+        let tag = weak.unwrap_or(list);
+        let version = if let Some(quoted) = tag.strip_prefix('"') {
+            // As a tag, a quoted star would match nothing, and `If-None-Match` would always hold.
+            let (text, rest) = quoted.split_once('"').filter(|(text, _)| *text != "*")?;
+            list = rest;
+            text.parse().ok()
+        } else {
+            let (text, rest) = tag.split_once(SEPARATORS).unwrap_or((tag, ""));
+            list = rest;
+            Some(text.parse().ok()?)
+        };
+        tags.push(Tag {
+            version,
+            is_weak: weak.is_some(),
+        });
+    }
+}
