@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args as ClapArgs, Subcommand};
-use kv_client::{BatchOp, Kv, KvError, OpResult, Options, Put, PutOptions, RawValue, Swap, Version};
+use kv_client::{Kv, KvError, Options, Put, PutOptions, RawValue, Swap, Version};
 use serde::Serialize;
 use service::Shutdown;
 use service::auth::ClientArgs;
@@ -96,6 +96,9 @@ pub enum Command {
         /// What is written
         #[command(flatten)]
         new: NewValue,
+        /// The new value ends after so many seconds
+        #[arg(long, value_parser = positive, value_name = "SEC")]
+        ttl: Option<f64>,
         /// Refused when lower than the fence that the key has seen
         #[arg(long, value_name = "N")]
         fence: Option<u64>,
@@ -202,19 +205,17 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     match &args.command {
         Command::Get { key, string } => get(&kv, key, *string, args.json).await,
         Command::Put { key, new, ttl, fence } => {
-            let ttl = ttl.map(Duration::try_from_secs_f64).transpose().context("--ttl")?;
-            let put = kv
-                .put_with(key, &new.json()?, PutOptions { ttl, fence: *fence })
-                .await?;
+            let put = kv.put_with(key, &new.json()?, put_options(*ttl, *fence)?).await?;
             show_change(&Change::of_put(put), args.json)
         }
         Command::Cas {
             key,
             expected,
             new,
+            ttl,
             fence,
         } => {
-            let swap = cas(&kv, key, expected, new, *fence).await?;
+            let swap = cas(&kv, key, expected, new, put_options(*ttl, *fence)?).await?;
             show_change(&Change::of_swap(swap), args.json)
         }
         Command::Del { key, version } => {
@@ -281,25 +282,20 @@ async fn get(kv: &Kv, key: &str, string: bool, json: bool) -> anyhow::Result<u8>
     Ok(if found.is_some() { 0 } else { NO })
 }
 
-async fn cas(kv: &Kv, key: &str, expected: &Expected, new: &NewValue, fence: Option<u64>) -> anyhow::Result<Swap> {
-    let new = new.json()?;
-    let Some(old) = &expected.old else {
-        let version = expected.version.clone().map(Version);
-        return Ok(kv.cas_version(key, version.as_ref(), &new, fence).await?);
+fn put_options(ttl_sec: Option<f64>, fence: Option<u64>) -> Result<PutOptions, KvError> {
+    let ttl = ttl_sec.map(kv_api::ttl_ms).transpose()?.map(Duration::from_millis);
+    Ok(PutOptions { ttl, fence })
+}
+
+async fn cas(kv: &Kv, key: &str, expected: &Expected, new: &NewValue, options: PutOptions) -> anyhow::Result<Swap> {
+    let parse = |old| serde_json::from_str::<&RawValue>(old).map_err(|error| invalid("--old", old, &error));
+    let version = expected.version.clone().map(Version);
+    let expected = match (&expected.old, &version) {
+        (Some(old), _) => kv_client::Expected::Value(parse(old.as_str())?),
+        (None, Some(version)) => kv_client::Expected::Version(version),
+        (None, None) => kv_client::Expected::Absent,
     };
-    let old = serde_json::from_str(old).map_err(|error| invalid("--old", old, &error))?;
-    let op = BatchOp::Cas {
-        key: key.to_owned(),
-        old: Some(old),
-        version: None,
-        new,
-        fence,
-    };
-    match kv.batch(vec![op], false).await?.pop() {
-        Some(OpResult::Cas(swap)) => Ok(swap),
-        Some(OpResult::Failed(error)) => Err(error.into()),
-        other => anyhow::bail!("the answer to a swap was expected, not {other:?}"),
-    }
+    Ok(kv.cas_with(key, expected, &new.json()?, options).await?)
 }
 
 /// The result of a change.

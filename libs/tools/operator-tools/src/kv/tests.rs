@@ -49,6 +49,23 @@ async fn reads_and_writes_give_their_exit_codes() {
 }
 
 #[tokio::test]
+async fn a_swap_compares_all_digits_and_takes_a_time_to_live() {
+    let fake = FakeKv::start().await;
+    let (url, big, next) = (fake.url.as_str(), "12345678901234567890123", "12345678901234567890124");
+    assert_eq!(kv(url, &["put", "a", big]).await, 0);
+    assert_eq!(kv(url, &["cas", "a", "--old", next, "1"]).await, 1);
+    assert_eq!(kv(url, &["cas", "a", "--old", big, "1", "--ttl", "1e30"]).await, 2);
+    assert_eq!(kv(url, &["cas", "a", "--old", big, "1", "--ttl", "0.02"]).await, 0);
+    let expired = async {
+        while fake.value("a").is_some() {
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+    };
+    let limit = std::time::Duration::from_secs(20);
+    tokio::time::timeout(limit, expired).await.expect("the value expires");
+}
+
+#[tokio::test]
 async fn what_became_of_it_is_in_the_exit_code() {
     let fake = FakeKv::start().await;
     assert_eq!(kv(&fake.url, &["put", "a", "{"]).await, 2, "no JSON");
