@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use linearizability::{Entry, NEVER, Op};
-use register::change::{Answer, Command};
+use register::change::{Answer, Command, Expect};
 use register::proposer::turns::{Began, Change};
 use register::proposer::{Consistency, Operation, Outcome, Retry};
 use register::{Ballot, RequestId};
@@ -225,7 +225,7 @@ impl World<'_> {
             Outcome::Answered { answer, .. } => {
                 let mut entry = self.history()[place];
                 entry.returned = now;
-                match record_answer(&mut entry, &answer) {
+                match record_answer(&mut entry, &call.command, &answer) {
                     Some(seen) => self.remember(client, key, &entry.op, seen),
                     None => self.bad(Trouble::Absurd(format!("{:?} was answered with {answer:?}", entry.op))),
                 }
@@ -279,7 +279,7 @@ impl World<'_> {
 
 /// Writes an answer into its entry. Returns the value and the version that the answer contains; `None` if the answer does not fit the
 /// operation.
-fn record_answer(entry: &mut Entry, answer: &Answer) -> Option<(Option<u32>, Option<Ballot>)> {
+fn record_answer(entry: &mut Entry, command: &Command, answer: &Answer) -> Option<(Option<u32>, Option<Ballot>)> {
     let number = |text: &Arc<str>| text.parse::<u32>().ok();
     if let Answer::FenceTooLow { seen } = answer {
         entry.refused_below = Some(*seen);
@@ -294,7 +294,15 @@ fn record_answer(entry: &mut Entry, answer: &Answer) -> Option<(Option<u32>, Opt
             *seen = None;
             (None, None)
         }
-        (Op::Write(value), Answer::Written { version }) => (*value, Some(*version)),
+        (Op::Write(value), Answer::Written { version } | Answer::Swapped { version }) => (*value, Some(*version)),
+        (Op::Write(_), Answer::NotSwapped { current, version }) if is_refusable(command, *version) => {
+            let found = match current {
+                Some(text) => Some(number(text)?),
+                None => None,
+            };
+            entry.op = Op::Read(found);
+            (found, *version)
+        }
         (Op::Cas { new, swapped, .. }, Answer::Swapped { version } | Answer::Written { version }) => {
             *swapped = Some(true);
             (*new, Some(*version))
@@ -334,6 +342,11 @@ fn record_answer(entry: &mut Entry, answer: &Answer) -> Option<(Option<u32>, Opt
         _ => return None,
     };
     Some(told)
+}
+
+/// Whether the command has a precondition that this version does not meet.
+fn is_refusable(command: &Command, version: Option<Ballot>) -> bool {
+    matches!(command, Command::WriteIf { expect: Expect::Versions(expected), .. } if !expected.holds(version))
 }
 
 /// The version of each value. A value is written only once, so it has only one.

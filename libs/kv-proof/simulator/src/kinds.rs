@@ -661,6 +661,22 @@ impl Kind {
             },
             ..Self::DEFAULT
         },
+        Self {
+            name: "conditions",
+            about: "writes and deletes with sets of versions or an exact value as their condition, some with an expiry",
+            keys: (1, 2),
+            calls: (3, 10),
+            work: Work {
+                write_if_per_mille: 500,
+                ttl_per_mille: 300,
+                retry_per_mille: 300,
+                ..Work::PLAIN
+            },
+            always: "ludr",
+            nemeses: "cik",
+            turns: true,
+            ..Self::DEFAULT
+        },
     ];
 
     /// The kind with this name.

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use linearizability::Op;
-use register::change::{Command, Expect};
+use register::Ballot;
+use register::change::{Command, ExactJson, Expect, Precondition, VersionSet};
 use register::proposer::Consistency;
 
 use crate::client::LastSeen;
@@ -43,6 +44,8 @@ impl World<'_> {
     pub(crate) fn choose(&mut self, key: usize, number: u32, seen: LastSeen) -> NextCall {
         if self.placements[key].is_lock {
             self.choose_lock(number, seen)
+        } else if self.rng.per_mille(self.kind.work.write_if_per_mille) {
+            self.choose_write_if(number, seen)
         } else {
             self.choose_data(number, seen)
         }
@@ -95,6 +98,45 @@ impl World<'_> {
             chosen.consistency = Consistency::One;
         }
         chosen
+    }
+
+    /// A condition that only one value meets is a compare-and-swap for the checker. One that many values meet is a write, or a read if it
+    /// is refused.
+    fn choose_write_if(&mut self, number: u32, seen: LastSeen) -> NextCall {
+        let work = self.kind.work;
+        let new = self.rng.per_mille(800).then_some(number);
+        let ttl_ms = (new.is_some() && self.rng.per_mille(work.ttl_per_mille)).then_some(work.ttl_ms);
+        let swap_from = |expected| Op::Cas {
+            expected,
+            new,
+            swapped: None,
+        };
+        let versions = |one_of, none_of| Expect::Versions(Precondition { one_of, none_of });
+        // No value has the version zero.
+        let listed = seen.value.and(seen.version);
+        let listed = listed.map(|version| VersionSet::Listed([Ballot::ZERO, version].into()));
+        let (op, expect) = match (self.rng.below(5), listed) {
+            (0, listed @ Some(_)) => (swap_from(seen.value), versions(listed, None)),
+            (1, listed @ Some(_)) => (Op::Write(new), versions(None, listed)),
+            (2, _) => (Op::Write(new), versions(Some(VersionSet::Any), None)),
+            (3, _) => (swap_from(None), versions(None, Some(VersionSet::Any))),
+            _ => {
+                let text = seen
+                    .value
+                    .map_or_else(|| "null".to_owned(), |value| format!("{value}.0"));
+                (swap_from(seen.value), Expect::Exact(ExactJson::new(&text)))
+            }
+        };
+        let command = Command::WriteIf {
+            expect,
+            new: new.map(|number| self.arena.text(number)),
+            ttl_ms,
+            fence: None,
+        };
+        NextCall {
+            ends_after_ms: ttl_ms,
+            ..NextCall::new(op, command)
+        }
     }
 
     /// Fences grow with time. The random part makes those of several clients overlap.

@@ -13,9 +13,11 @@ pub struct Work {
     pub cas: u32,
     /// Weight of compare-and-swaps and deletes by version.
     pub cas_version: u32,
+    /// Share of the operations on values that are conditional writes, as HTTP's preconditions and a CAS with a time to live make them.
+    pub write_if_per_mille: u32,
     /// Share of changes that carry a fence.
     pub fence_per_mille: u32,
-    /// Share of puts whose value expires.
+    /// Share of puts and conditional writes whose value expires.
     pub ttl_per_mille: u32,
     /// Time to live of these values, in milliseconds.
     pub ttl_ms: u64,
@@ -39,6 +41,7 @@ impl Work {
         delete: 10,
         cas: 30,
         cas_version: 10,
+        write_if_per_mille: 0,
         fence_per_mille: 0,
         ttl_per_mille: 0,
         ttl_ms: 3_000,
