@@ -2,6 +2,9 @@
 //!
 //! A [`Chain`] bounds its own length, but a loop in which each workflow starts two would still start a million. So the workflows
 //! of all branches are counted in one row. Loops get a small budget; large batches without a loop get a large one.
+//!
+//! A recurring job, which waits and then starts itself again, is no runaway loop. So a workflow that has run long enough may hand its
+//! place to one successor, which is not counted. Further successors are, and so the number of such jobs stays bounded.
 
 use jobs::{DbError, Transaction};
 use requests::Refusal;
@@ -14,6 +17,8 @@ use crate::engine::{Engine, missing};
 const LOOPING_MAX: i64 = 200;
 /// Most workflows below the first one's direct children. Those are not counted, because its document bounds them.
 const DESCENDANTS_MAX: i64 = 10_000;
+/// How long a workflow must have run to hand its place on.
+const RECURRING_MIN_MS: i64 = 60_000;
 /// The counts of a chain are deleted when it has started nothing for this long. Its length stays bounded.
 const IDLE_MS: i64 = 30 * 86_400_000;
 
@@ -48,6 +53,9 @@ pub(crate) struct Link<'a> {
 impl Link<'_> {
     /// Counts the workflow, and returns its own chain or the limit that forbids it.
     pub(crate) fn admit(&self, tx: &mut dyn Transaction, now: i64) -> Result<Result<Chain, ChainLimit>, DbError> {
+        if self.takes_over(tx, now)? {
+            return Ok(Ok(self.cause.replacing_last(self.workflow)));
+        }
         let chain = match self.cause.through_workflow(self.workflow, self.definition) {
             Ok(chain) => chain,
             Err(error) => return Ok(Err(error.into())),
@@ -79,6 +87,24 @@ impl Link<'_> {
         } else {
             Ok(chain)
         })
+    }
+
+    /// Whether the workflow is the one successor of a recurring job. If so, that job can have no other.
+    fn takes_over(&self, tx: &mut dyn Transaction, now: i64) -> Result<bool, DbError> {
+        let Some(predecessor) = self.cause.last_of(self.definition) else {
+            return Ok(false);
+        };
+        let handed_on = tx.execute(
+            "UPDATE workflows SET has_successor = 1
+             WHERE id = $1 AND owner = $2 AND has_successor = 0 AND coalesce(ended_at, $3) - started_at >= $4",
+            &[
+                predecessor.into(),
+                self.owner.into(),
+                now.into(),
+                RECURRING_MIN_MS.into(),
+            ],
+        )?;
+        Ok(handed_on > 0)
     }
 
     /// Like [`Self::admit`], for a request.
@@ -136,10 +162,56 @@ pub(crate) fn delete_idle(tx: &mut dyn Transaction, now: i64) -> Result<(), DbEr
 
 #[cfg(test)]
 mod tests {
+    use expr::Json;
     use jobs::Database;
+    use serde_json::json;
 
     use super::*;
+    use crate::definitions;
+    use crate::starts::Start;
     use crate::tables::TABLES;
+
+    /// Every `period_ms`, each workflow starts `successors` of its own definition. Returns how many start in each round.
+    async fn rounds(count: i64, period_ms: i64, successors: usize) -> Vec<usize> {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Database::sqlite(&dir.path().join("a.db"), TABLES).await.unwrap();
+        let sizes = db.write::<_, Refusal>(move |tx| {
+            let document = json!({ "id": "job", "steps": [{ "id": "a", "type": "wait", "for": "1d" }] });
+            let (engine, hash) = (Engine::default(), definitions::keep(tx, &document.into(), 1)?);
+            let (mut causes, mut sizes) = (vec![Chain::default()], Vec::new());
+            for round in 1..=count {
+                let mut started = Vec::new();
+                for (number, cause) in causes.into_iter().enumerate() {
+                    let start = Start {
+                        id: "job".to_owned(),
+                        version: "1".to_owned(),
+                        document_hash: hash.clone(),
+                        input: Json::Null,
+                        key: format!("{round}.{number}"),
+                        body_hash: String::new(),
+                        follows: false,
+                        cause,
+                    };
+                    match start.start(&engine, tx, "a", round * period_ms) {
+                        Ok(receipt) => started.extend(receipt.state.map(|state| state.chain)),
+                        Err(Refusal::Invalid { .. }) => {}
+                        Err(error) => return Err(error),
+                    }
+                }
+                sizes.push(started.len());
+                causes = started.into_iter().flat_map(|chain| vec![chain; successors]).collect();
+            }
+            Ok(sizes)
+        });
+        sizes.await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_recurring_job_goes_on_but_cannot_multiply() {
+        assert_eq!(rounds(250, RECURRING_MIN_MS, 1).await, [1; 250]);
+        assert_eq!(rounds(30, RECURRING_MIN_MS - 1, 1).await.iter().sum::<usize>(), 20);
+        assert_eq!(rounds(11, RECURRING_MIN_MS, 2).await[7..], [128, 201, 201, 201]);
+    }
 
     #[tokio::test]
     async fn a_batch_without_a_loop_has_the_large_budget() {

@@ -100,6 +100,7 @@ const FIRST: &str = "
 ";
 
 /// - `chains`: how many workflows a chain has started, by the id of its first workflow. Chains of one or two have no row.
+/// - `has_successor`: a workflow hands its place in a chain on only once.
 /// - `events_key`: a step that begins to wait looks for its key among all events since its workflow began.
 const SECOND: &str = "
     CREATE TABLE chains (
@@ -112,4 +113,5 @@ const SECOND: &str = "
     );
     CREATE INDEX chains_used ON chains (used_at);
     CREATE INDEX events_key ON events (owner, name, key, created_at);
+    ALTER TABLE workflows ADD COLUMN has_successor BIGINT NOT NULL DEFAULT 0;
 ";

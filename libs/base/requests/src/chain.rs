@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::Refusal;
 use crate::checks::hash_of;
 
-/// The header that carries a chain: `WEBHOOKS`, or `WEBHOOKS.ORIGIN.DEFINITION.DEFINITION…` once it has a workflow.
+/// The header that carries a chain: `WEBHOOKS`, or `WEBHOOKS.ORIGIN.LAST.DEFINITION.DEFINITION…` once it has a workflow.
 pub const HEADER: HeaderName = HeaderName::from_static("dronedispatch-chain");
 /// Most workflows that start one another in a row.
 pub const WORKFLOWS_MAX: usize = 20;
@@ -21,8 +21,8 @@ pub const WORKFLOWS_MAX: usize = 20;
 pub const WEBHOOKS_MAX: u8 = 3;
 /// Longest chain as text, in bytes.
 pub const TEXT_MAX_BYTES: usize = 256;
-/// Longest origin, in bytes: a UUID.
-const ORIGIN_MAX_BYTES: usize = 36;
+/// Longest id of a workflow, in bytes: a UUID.
+const ID_MAX_BYTES: usize = 36;
 /// Hexadecimal digits of the hash that stands for a definition. Receivers of the header do not learn its name.
 const DEFINITION_DIGITS: usize = 8;
 
@@ -34,6 +34,8 @@ pub struct Chain {
     webhooks: u8,
     /// The id of the first workflow; empty if there is none.
     origin: String,
+    /// The id of the last workflow; empty if there is none.
+    last: String,
     /// A hash of each workflow's definition, oldest first.
     definitions: Vec<String>,
 }
@@ -101,12 +103,30 @@ impl Chain {
             return Err(ChainTooLong::Workflows);
         }
         let mut definitions = self.definitions.clone();
-        definitions.push(hash_of(&definition)[..DEFINITION_DIGITS].to_owned());
+        definitions.push(short_hash(definition));
         Ok(Self {
             webhooks: 0,
             origin: self.origin().unwrap_or(id).to_owned(),
+            last: id.to_owned(),
             definitions,
         })
+    }
+
+    /// The id of the last workflow, if it has this definition.
+    #[must_use]
+    pub fn last_of(&self, definition: &str) -> Option<&str> {
+        let is_same = *self.definitions.last()? == short_hash(definition);
+        is_same.then_some(self.last.as_str())
+    }
+
+    /// The chain of the workflow `id`, which takes the place of the last one. It is no longer than this chain.
+    #[must_use]
+    pub fn replacing_last(&self, id: &str) -> Self {
+        Self {
+            webhooks: 0,
+            last: id.to_owned(),
+            ..self.clone()
+        }
     }
 
     /// The id of the first workflow.
@@ -134,13 +154,17 @@ impl Chain {
     }
 }
 
+fn short_hash(definition: &str) -> String {
+    hash_of(&definition)[..DEFINITION_DIGITS].to_owned()
+}
+
 impl fmt::Display for Chain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.webhooks)?;
-        let mut parts = self
-            .origin()
-            .into_iter()
-            .chain(self.definitions.iter().map(String::as_str));
+        if self.definitions.is_empty() {
+            return Ok(());
+        }
+        let mut parts = [&self.origin, &self.last].into_iter().chain(&self.definitions);
         parts.try_for_each(|part| write!(f, ".{part}"))
     }
 }
@@ -155,10 +179,10 @@ impl FromStr for Chain {
         }
         let mut parts = text.split('.');
         let webhooks = parts.next().and_then(|count| count.parse().ok()).ok_or(InvalidChain)?;
-        let origin = parts.next();
+        let (origin, last) = (parts.next(), parts.next().unwrap_or_default());
         let definitions: Vec<String> = parts.map(str::to_owned).collect();
         let is_complete = origin.is_none_or(|origin| {
-            (1..=ORIGIN_MAX_BYTES).contains(&origin.len())
+            [origin, last].iter().all(|id| (1..=ID_MAX_BYTES).contains(&id.len()))
                 && (1..=WORKFLOWS_MAX).contains(&definitions.len())
                 && definitions.iter().all(|hash| hash.len() == DEFINITION_DIGITS)
         });
@@ -168,6 +192,7 @@ impl FromStr for Chain {
         Ok(Self {
             webhooks,
             origin: origin.unwrap_or_default().to_owned(),
+            last: last.to_owned(),
             definitions,
         })
     }
@@ -192,6 +217,7 @@ mod tests {
     use super::*;
 
     const ID: &str = "01a1fcdb-cf0a-747f-8ff7-325d53dafb5d";
+    const LATER_ID: &str = "01a1fcdb-cf0a-747f-8ff7-325d53dafb5e";
 
     fn sent(chain: &Chain) -> Chain {
         let mut headers = HeaderMap::new();
@@ -204,7 +230,7 @@ mod tests {
         let mut chain = Chain::from_headers(&HeaderMap::new()).unwrap();
         assert!(chain.is_empty() && sent(&chain).is_empty());
         for number in 0..WORKFLOWS_MAX {
-            let id = if number == 0 { ID } else { "later" };
+            let id = if number == 0 { ID } else { LATER_ID };
             chain = chain.through_workflow(id, &format!("step-{number}")).unwrap();
             for _ in 0..WEBHOOKS_MAX {
                 chain = chain.through_webhook().unwrap();
@@ -228,7 +254,7 @@ mod tests {
 
     #[test]
     fn a_damaged_header_is_rejected_by_name() {
-        let too_deep = format!("0.x{}", ".0a1b2c3d".repeat(WORKFLOWS_MAX + 1));
+        let too_deep = format!("0.x.y{}", ".0a1b2c3d".repeat(WORKFLOWS_MAX + 1));
         for text in [
             "",
             "x",
@@ -236,8 +262,8 @@ mod tests {
             "256",
             "1.",
             "1.x",
-            "1..0a1b2c3d",
-            "1.x.0a",
+            "1..y.0a1b2c3d",
+            "1.x.y.0a",
             "1 ",
             &too_deep,
         ] {
