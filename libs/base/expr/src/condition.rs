@@ -41,7 +41,13 @@ impl Condition {
 
     /// Whether it holds for these values. It fails on a division by zero, for example, or if it needs too much time or memory.
     pub fn evaluate(&self, values: &Values) -> Evaluated<bool> {
-        Evaluator::run(values, |evaluator| {
+        self.evaluate_within(values, usize::MAX)
+    }
+
+    /// Like [`evaluate`](Self::evaluate), but it also fails if it needs more than `units`. Its [`work`](Evaluated::work) is then at
+    /// least `units`.
+    pub fn evaluate_within(&self, values: &Values, units: usize) -> Evaluated<bool> {
+        Evaluator::run_within(values, units, |evaluator| {
             Ok(evaluator.expression(self.0.as_ref()?)?.is_true())
         })
     }
@@ -92,6 +98,22 @@ mod tests {
         for text in ["steps.a.n == 5", "steps|length == 1", "steps['a'].n == 5"] {
             assert!(Condition::new(text, &["steps.a"]).unwrap().holds(&values), "{text}");
         }
+    }
+
+    #[test]
+    fn a_smaller_budget_stops_the_evaluation_early() {
+        let (condition, values) = (
+            Condition::stored("range(20000)|list|length > 0"),
+            Values::new(&json!({})),
+        );
+        let needed = condition.evaluate(&values).work;
+        assert_eq!(condition.evaluate_within(&values, needed).result, Ok(true));
+        assert!(condition.evaluate_within(&values, needed - 1).result.is_err());
+        let stopped = condition.evaluate_within(&values, 1_000);
+        assert!(
+            stopped.result.is_err() && (1_000..needed / 10).contains(&stopped.work),
+            "{stopped:?}"
+        );
     }
 
     #[test]

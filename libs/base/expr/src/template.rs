@@ -73,7 +73,13 @@ impl Template {
     /// Fills in the values. It fails if an expression does, if all together need too much time, or if the inserted values exceed
     /// 1 MiB.
     pub fn render(&self, values: &Values) -> Evaluated<Json> {
-        Evaluator::run(values, |evaluator| self.0.as_ref()?.render(evaluator, 0))
+        self.render_within(values, usize::MAX)
+    }
+
+    /// Like [`render`](Self::render), but it also fails if it needs more than `units`. Its [`work`](Evaluated::work) is then at least
+    /// `units`.
+    pub fn render_within(&self, values: &Values, units: usize) -> Evaluated<Json> {
+        Evaluator::run_within(values, units, |evaluator| self.0.as_ref()?.render(evaluator, 0))
     }
 
     /// Fills in the values of a text. `insert` says how each of them is written, for example percent-encoded. It fails like

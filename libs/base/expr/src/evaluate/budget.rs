@@ -30,9 +30,11 @@ const LONG_FLOAT: usize = 320;
 /// How much more it costs to print a container than to visit it.
 pub(super) const PRINTING_FACTOR: usize = 8;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Budget {
     spent: usize,
+    /// What `spent` may reach in all.
+    total: usize,
     /// What `spent` may reach during the current expression.
     limit: usize,
 }
@@ -47,8 +49,17 @@ pub(super) struct Size {
 }
 
 impl Budget {
+    /// A budget of at most `units`.
+    pub(super) fn new(units: usize) -> Self {
+        Self {
+            spent: 0,
+            total: units.min(TOTAL_MAX),
+            limit: 0,
+        }
+    }
+
     pub(super) fn start_expression(&mut self) {
-        self.limit = TOTAL_MAX.min(self.spent.saturating_add(EXPRESSION_MAX));
+        self.limit = self.total.min(self.spent.saturating_add(EXPRESSION_MAX));
     }
 
     /// The units that were used. Work beyond the limit was not done.

@@ -55,9 +55,18 @@ impl Arguments {
 impl<'a> Evaluator<'a> {
     /// Runs `work` with a fresh budget.
     pub(crate) fn run<T>(values: &'a Values, work: impl FnOnce(&mut Self) -> Result<T, NoValue>) -> Evaluated<T> {
+        Self::run_within(values, usize::MAX, work)
+    }
+
+    /// Like [`run`](Self::run), but it also fails if it takes more than `units`.
+    pub(crate) fn run_within<T>(
+        values: &'a Values,
+        units: usize,
+        work: impl FnOnce(&mut Self) -> Result<T, NoValue>,
+    ) -> Evaluated<T> {
         let mut evaluator = Self {
             names: &values.0,
-            budget: Budget::default(),
+            budget: Budget::new(units),
             state: None,
             warnings: Vec::new(),
             inserted: 0,
@@ -65,10 +74,12 @@ impl<'a> Evaluator<'a> {
         let result = work(&mut evaluator);
         let levels = evaluator.state.take().and_then(|state| state.fuel_levels());
         let fuel = usize::try_from(levels.map_or(0, |(fuel, _)| fuel) * UNITS_PER_FUEL).unwrap_or(usize::MAX);
+        // minijinja's fuel has a limit of its own, so it can only be added afterwards.
+        let used = evaluator.budget.used().saturating_add(fuel);
         Evaluated {
-            result,
+            result: if used > units { Err(budget::exhausted()) } else { result },
             warnings: evaluator.warnings,
-            work: evaluator.budget.used().saturating_add(fuel),
+            work: used,
         }
     }
 
