@@ -39,6 +39,7 @@ pub(crate) const NAMES: [&str; 4] = ["type", "timestamp", "data", "payload"];
 #[derive(Debug)]
 pub(crate) struct Inputs {
     values: Values,
+    payload_len: usize,
     /// Why `data` is null: the payload is nested too deeply, or has an invalid escape.
     unreadable: Option<serde_json::Error>,
 }
@@ -58,8 +59,14 @@ impl Inputs {
         ]);
         Self {
             values: Values::from_json(&message),
+            payload_len: payload.len(),
             unreadable,
         }
+    }
+
+    /// In bytes of JSON.
+    pub(crate) fn payload_len(&self) -> usize {
+        self.payload_len
     }
 
     /// The values for one evaluation.

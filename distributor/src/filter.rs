@@ -5,6 +5,7 @@ use requests::Refusal;
 use requests::checks::check_texts;
 use serde::{Deserialize, Serialize};
 
+use crate::allowance::Allowance;
 use crate::diagnostics::Diagnostics;
 use crate::event::{Inputs, NAMES, matches};
 
@@ -65,6 +66,14 @@ impl Filter {
         let Some(condition) = &self.condition else { return true };
         let evaluated = condition.evaluate(inputs.values(diagnostics));
         diagnostics.value_of("when", evaluated, "an event did not match") == Some(true)
+    }
+
+    /// Like [`holds`](Self::holds), for use inside a write transaction.
+    pub(crate) fn holds_within(&self, allowance: &Allowance, inputs: &Inputs, diagnostics: &mut Diagnostics) -> bool {
+        let Some(condition) = &self.condition else { return true };
+        allowance.evaluate(inputs, diagnostics, |values, units| {
+            condition.evaluate_within(values, units)
+        }) == Some(true)
     }
 
     /// Why the condition fails for every message.

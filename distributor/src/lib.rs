@@ -13,7 +13,8 @@
 //! - `api`: the HTTP routes; `openapi`: its description
 //! - `caller`: who sends a request; `creator`: what customers may see; `unassigned`: rows without a creator
 //! - `destination`: who receives; `audience`: the receivers of an `event`; `subscriber`, `rules` and `filter`: what decides about that
-//! - `patterns` and `ignored`: warnings about a request; `diagnostics`: warnings from evaluating a stored filter
+//! - `patterns` and `ignored`: warnings about a request; `diagnostics`: warnings from evaluating a stored filter; `allowance`: how
+//!   much work that may take
 //! - `submission` and `batch`: what programs ask to send; `distribution`: what is sent; `status` and `batch_progress`: what
 //!   became of it
 //! - `delivery`: one attempt and its result; `channels`: the protocols; `webhook`: the message; `health`: whether a
@@ -23,6 +24,7 @@
 //! - `vault`: how secrets are stored; `tables` and `stored_chain`: the database; `sweep`: what is deleted when; `privacy`: what is known about a
 //!   person; `audit`: who changed what; `stats`: how much was sent
 
+mod allowance;
 mod api;
 mod audience;
 mod audit;

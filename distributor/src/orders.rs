@@ -8,7 +8,7 @@
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use domain::delivery::{DeliveryStatus, HistoryEntry, Leg};
 use domain::keys::{self, DELIVERY_PREFIX};
@@ -32,6 +32,8 @@ use crate::vault::Vault;
 pub(crate) const LOOK_BACK_MS: i64 = 25 * 3_600_000;
 /// Orders read at a time.
 const PAGE: usize = 500;
+/// After this time a transaction leaves the remaining orders to the next one, so that other writes get their turn.
+const TRANSACTION_TIME: Duration = Duration::from_secs(1);
 /// Pause after an error.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Orders whose last entry is remembered, so that a change without a new entry costs no transaction.
@@ -165,23 +167,25 @@ impl OrderEvents {
                 changed.push((id.to_owned(), order, record));
             }
         }
-        if changed.is_empty() {
-            return Ok(());
-        }
-        let ids: Vec<String> = changed.iter().map(|(id, ..)| id.clone()).collect();
-        // An error means that the service is shutting down.
-        drop(self.room.clone().wait_for(|has_room| *has_room).await);
-        let (vault, now) = (Arc::clone(&self.vault), self.clock.now());
-        let created = self.db.write(move |tx| create_events(tx, &vault, &changed, now));
-        let created = created.await;
-        match created {
-            // Wake the worker even without new deliveries, because a report may be due.
-            Ok(()) => self.wake.notify_one(),
-            Err(error) => {
-                // Evict these orders from the cache, so that the retry processes them.
-                ids.iter().for_each(|id| drop(seen.pop(id)));
-                return Err(error);
+        let changed = Arc::new(changed);
+        let mut done = 0;
+        while done < changed.len() {
+            // An error means that the service is shutting down.
+            drop(self.room.clone().wait_for(|has_room| *has_room).await);
+            let (vault, orders, now) = (Arc::clone(&self.vault), Arc::clone(&changed), self.clock.now());
+            let created = self
+                .db
+                .write(move |tx| create_events(tx, &vault, &orders[done..], TRANSACTION_TIME, now));
+            match created.await {
+                Ok(count) => done += count,
+                Err(error) => {
+                    // Evict these orders from the cache, so that the retry processes them.
+                    changed[done..].iter().for_each(|(id, ..)| drop(seen.pop(id)));
+                    return Err(error);
+                }
             }
+            // Wake the worker even without new deliveries, because a report may be due.
+            self.wake.notify_one();
         }
         Ok(())
     }
@@ -271,14 +275,20 @@ pub(crate) fn event_of(entry: &HistoryEntry) -> &'static str {
     }
 }
 
+/// Creates the events of the first orders, until `time` is used up. Returns how many orders it took: at least one.
 fn create_events(
     tx: &mut dyn Transaction,
     vault: &Vault,
     orders: &[(String, Order, Box<RawValue>)],
+    time: Duration,
     now: i64,
-) -> Result<(), DbError> {
+) -> Result<usize, DbError> {
+    let started = Instant::now();
     let mut audiences = HashMap::new();
-    for (id, order, record) in orders {
+    for (index, (id, order, record)) in orders.iter().enumerate() {
+        if index > 0 && started.elapsed() >= time {
+            return Ok(index);
+        }
         // The upsert also locks the order's row against other distributors until the commit.
         let noted = tx.query(
             "INSERT INTO orders_followed VALUES ($1, '', -1, 1)
@@ -311,7 +321,7 @@ fn create_events(
             ],
         )?;
     }
-    Ok(())
+    Ok(orders.len())
 }
 
 /// The entries after the last processed one. Long histories drop old entries; if that one is gone, its time is used instead.
@@ -372,6 +382,28 @@ mod tests {
             leg: None,
             drone_id: None,
         }
+    }
+
+    #[tokio::test]
+    async fn a_transaction_takes_orders_until_its_time_is_used_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Database::sqlite(&dir.path().join("a.db"), crate::tables::TABLES)
+            .await
+            .unwrap();
+        let vault = Vault::open(&dir.path().join("key")).unwrap();
+        let record = r#"{"status":"pending","history":[{"at":1.0,"status":"pending"}]}"#;
+        let orders = ["a", "b", "c"].map(|id| {
+            let raw = RawValue::from_string(record.to_owned()).unwrap();
+            (id.to_owned(), serde_json::from_str(record).unwrap(), raw)
+        });
+        let counts = db.write::<_, DbError>(move |tx| {
+            let mut take = |orders, time| {
+                let taken = create_events(tx, &vault, orders, time, 0)?;
+                Ok::<_, DbError>((taken, tx.query("SELECT 1 FROM orders_followed", &[])?.len()))
+            };
+            Ok([take(&orders[..], Duration::ZERO)?, take(&orders[1..], Duration::MAX)?])
+        });
+        assert_eq!(counts.await.unwrap(), [(1, 1), (2, 3)]);
     }
 
     #[test]

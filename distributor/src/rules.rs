@@ -17,6 +17,7 @@ use serde_json::json;
 use service::http::Warnings;
 use uuid::Uuid;
 
+use crate::allowance::Allowance;
 use crate::audit;
 use crate::caller::Caller;
 use crate::creator::Creator;
@@ -78,7 +79,9 @@ pub(crate) struct Ready {
     id: String,
     rule: Rule,
     filter: Filter,
+    filter_allowance: Allowance,
     template: Option<Template>,
+    template_allowance: Allowance,
     /// The rule does not apply to earlier events.
     created_at: i64,
 }
@@ -232,7 +235,9 @@ impl Ready {
         Ok(Self {
             id: row.get(0)?,
             filter: rule.conditions.filter(),
+            filter_allowance: Allowance::of_condition(),
             template: rule.actions.template.as_ref().map(Template::stored),
+            template_allowance: Allowance::of_template(),
             rule,
             created_at: row.get(2)?,
         })
@@ -252,7 +257,10 @@ impl Ready {
         decision: &mut Decision,
     ) -> Diagnostics {
         let mut diagnostics = Diagnostics::default();
-        if !self.filter.holds(inputs, &mut diagnostics) {
+        if !self
+            .filter
+            .holds_within(&self.filter_allowance, inputs, &mut diagnostics)
+        {
             return diagnostics;
         }
         let actions = &self.rule.actions;
@@ -279,13 +287,15 @@ impl Ready {
 
     /// The JSON that replaces the payload. None if there is no template, or it fails.
     fn render(&self, inputs: &Inputs, diagnostics: &mut Diagnostics) -> Option<String> {
-        let rendered = self.template.as_ref()?.render(inputs.values(diagnostics));
-        if let Err(error) = &rendered.result {
-            tracing::warn!(rule = self.rule.name, %error, "the template of a rule was not used");
-        }
-        let payload = diagnostics
-            .value_of("template", rendered, "a payload stayed as it was")?
-            .to_string();
+        let template = self.template.as_ref()?;
+        let rendered = self.template_allowance.evaluate(inputs, diagnostics, |values, units| {
+            let rendered = template.render_within(values, units);
+            if let Err(error) = &rendered.result {
+                tracing::warn!(rule = self.rule.name, %error, "the template of a rule was not used");
+            }
+            rendered
+        });
+        let payload = rendered?.to_string();
         if payload.len() > PAYLOAD_MAX {
             tracing::warn!(
                 rule = self.rule.name,

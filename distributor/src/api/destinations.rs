@@ -77,7 +77,7 @@ pub(super) async fn register(
         app.store
             .write(move |tx| {
                 destination.store("register", tx, &vault, &caller.tenant, now)?;
-                quota::check(tx, "destinations", &caller.tenant)
+                quota::check(tx, "destinations", &caller)
             })
             .await?;
         app.look_for_subscribers().await;

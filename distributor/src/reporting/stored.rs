@@ -16,6 +16,7 @@ use uuid::Uuid;
 use super::due;
 use super::report::ReportType;
 use super::subscription::{Subscription, SubscriptionType};
+use crate::allowance::Allowance;
 use crate::audience::Audience;
 use crate::audit;
 use crate::caller::Caller;
@@ -112,7 +113,7 @@ impl Subscription {
         };
         let id: String = rows.first().ok_or_else(taken)?.get(0)?;
         if id == new_id {
-            crate::quota::check(tx, "report_subscriptions", owner)?;
+            crate::quota::check(tx, "report_subscriptions", caller)?;
         }
         let details = json!({ "subscription_id": self.subscription_id });
         audit::note_as(creator, tx, owner, "subscribe", ("subscription", &id), &details, now)?;
@@ -236,6 +237,7 @@ impl StoredSubscription {
 pub(crate) struct Listener {
     stored: StoredSubscription,
     filter: Filter,
+    allowance: Allowance,
 }
 
 impl Listener {
@@ -252,7 +254,7 @@ impl Listener {
             return Ok(is_covered);
         }
         let mut diagnostics = Diagnostics::default();
-        let holds = self.filter.holds(inputs, &mut diagnostics);
+        let holds = self.filter.holds_within(&self.allowance, inputs, &mut diagnostics);
         diagnostics.record(Subject::Subscription(&self.stored.id), tx, now)?;
         Ok(holds)
     }
@@ -300,7 +302,11 @@ pub(crate) fn listeners(tx: &mut dyn Transaction, vault: &Vault, owner: &str) ->
     let listener = |row: &Row| {
         let stored = StoredSubscription::read(row, vault)?;
         let filter = stored.subscription.filter();
-        Ok(Listener { stored, filter })
+        Ok(Listener {
+            stored,
+            filter,
+            allowance: Allowance::of_condition(),
+        })
     };
     rows.iter().map(listener).collect()
 }

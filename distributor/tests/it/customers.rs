@@ -334,3 +334,29 @@ async fn rows_without_a_creator_stay_as_they_were_until_they_are_assigned() {
     );
     assert_eq!(closed.publish("assigned").await["destinations_count"], 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_customers_of_the_default_tenant_have_a_quota_and_its_staff_have_none() {
+    let closed = Closed::start(&[LOOPBACK]).await;
+    let address = Receiver::start().await.url();
+    let destination =
+        |name: &str| json!({ "name": name, "protocol": "REST", "configuration": { "endpoint": address } });
+    let subscription = |name: &str| subscription(name, &address);
+    let kinds = [
+        ("/destinations/register", &destination as &dyn Fn(&str) -> Value),
+        ("/reporting/subscribe", &subscription),
+    ];
+    for (path, body) in kinds {
+        closed.post(Key::Staff, path, body("not-counted")).await;
+        for number in 0..100 {
+            closed.post(Key::Customer, path, body(&format!("shop-{number}"))).await;
+        }
+        let (status, error) = closed.call(Key::Customer, Method::POST, path, body("beyond")).await;
+        assert!(status == 409 && error.to_string().contains("may have 100"), "{error}");
+        let (status, response) = closed.call(Key::Staff, Method::POST, path, body("beyond")).await;
+        assert_eq!(status, 201, "{response}");
+    }
+    closed
+        .post(Key::Customer, "/reporting/subscribe", subscription("shop-0"))
+        .await;
+}

@@ -7,6 +7,7 @@ mod customers;
 mod destinations;
 mod events;
 mod files;
+mod filters;
 mod keys;
 mod lanes;
 mod mail;
