@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, ensure};
-use http_client::{Options, StatusCode};
+use http_client::{Options, Response, StatusCode};
+use kv_client::KvError;
 use serde::Deserialize;
 use snapshot::Service;
 use snapshot::client::Client;
@@ -175,18 +176,8 @@ async fn check_api_keys(args: &Args, backup: &Backup) -> anyhow::Result<()> {
     let urls = args.kv_url()?;
     let options = Options::new(REQUEST_TIMEOUT, REQUEST_TIMEOUT);
     let client = http_client::Client::new(&args.credentials(&urls)?, options);
-    let mut response = Err(http_client::Error::Timeout);
-    for url in urls.split(',') {
-        response = client
-            .get(format!("{}/keys", url.trim().trim_end_matches('/')))
-            .send()
-            .await;
-        if response.is_ok() {
-            break;
-        }
-    }
     let unchecked = "the restored API keys could not be checked";
-    let response = response.context(unchecked)?;
+    let response = with_retries(|| list_keys(&client, &urls)).await.context(unchecked)?;
     ensure!(
         response.status() != StatusCode::NOT_FOUND,
         "the backup is of a closed installation, and this one is open to everybody. Start it with --secure or SECURE=1, and with \
@@ -199,4 +190,17 @@ async fn check_api_keys(args: &Args, backup: &Backup) -> anyhow::Result<()> {
          are rejected. Restart it with the secret of the saved installation (SECRET, or `secret` in the data folder), or make new keys"
     );
     Ok(())
+}
+
+/// The response of the first kvfront that can read the API keys.
+async fn list_keys(client: &http_client::Client, urls: &str) -> Result<Response, KvError> {
+    let mut detail = String::new();
+    for url in urls.split(',').map(|url| url.trim().trim_end_matches('/')) {
+        detail = match client.get(format!("{url}/keys")).send().await {
+            Ok(response) if !response.status().is_server_error() => return Ok(response),
+            Ok(response) => format!("GET /keys: {}", response.status()),
+            Err(error) => format!("GET /keys: {error}"),
+        };
+    }
+    Err(KvError::Unavailable { detail })
 }
