@@ -1,6 +1,7 @@
 //! The whole system as users run it: real programs, real sockets, and free ports everywhere.
 //!
 //! - `process`: starts, kills, pauses and restarts one program. `system`: all programs, connected as in the compose file.
+//! - `installation`: the one process with its commands, and a shop beside it.
 //! - `one_command`: `dronedispatch up`. `orders`: the API that order generators rely on. `kv`: the guarantees of the KV.
 //! - `faults`: programs killed and stopped under load. `contract`: bad input.
 //! - `fleet`: every order ends properly while programs are killed at random.
@@ -8,7 +9,8 @@
 //! - `shards`: several drone-sims share a fleet.
 //! - `synced`: a write is on two disks before it is acknowledged, and survives failing syncs.
 //! - `released`: data folders of released versions.
-//! - `backup`: taken under load, and restored. `history`: ended orders go to PostgreSQL while gateways die.
+//! - `backup`: taken under load, and restored; its `drill` loses a whole closed installation.
+//! - `history`: ended orders go to PostgreSQL while gateways die.
 //! - `on_etcd`: the whole system, TLS and clocks with etcd as the engine.
 //! - `no_fly`: no drone flies over a no-fly zone.
 //! - `twice`: every order is sent twice while programs die.
@@ -24,6 +26,7 @@ mod examples;
 mod faults;
 mod fleet;
 mod history;
+mod installation;
 mod kv;
 mod no_fly;
 mod on_etcd;

@@ -4,12 +4,15 @@
 //! their `Idempotency-Key`s. These keys are valid for a day, so the programs run with a clock that shows the time at which the archive was
 //! made.
 
+mod services;
+
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::process::{Process, wait_until};
 use crate::system::{body, client, ok, send, turn};
@@ -25,21 +28,27 @@ const READY_WITHIN: Duration = Duration::from_secs(20);
 async fn released_data_folders_open_whole() {
     let _turn = turn().await;
     for archive in ARCHIVES {
-        let dir = tempfile::tempdir().expect("a temporary folder");
-        let unpacked = Command::new("tar")
-            .arg("-xzf")
-            .arg(archive)
-            .arg("-C")
-            .arg(dir.path())
-            .status();
-        assert!(unpacked.is_ok_and(|status| status.success()), "tar -xzf {archive}");
-        let manifest = std::fs::read_to_string(dir.path().join("manifest.json")).expect("a manifest");
-        let manifest: Value = serde_json::from_str(&manifest).expect("JSON");
+        let (dir, manifest) = unpack(archive);
         let programs = Programs::start(dir.path(), &manifest).await;
         programs.compare_values(&manifest).await;
         programs.compare_fences(&manifest).await;
         programs.compare_orders(&manifest).await;
     }
+}
+
+/// The files of an archive, and its manifest.
+fn unpack(archive: &str) -> (TempDir, Value) {
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let unpacked = Command::new("tar")
+        .arg("-xzf")
+        .arg(archive)
+        .arg("-C")
+        .arg(dir.path())
+        .status();
+    assert!(unpacked.is_ok_and(|status| status.success()), "tar -xzf {archive}");
+    let manifest = std::fs::read_to_string(dir.path().join("manifest.json")).expect("a manifest");
+    let manifest: Value = serde_json::from_str(&manifest).expect("JSON");
+    (dir, manifest)
 }
 
 /// The programs that serve the folder, with the node names that `dronedispatch up` uses.
@@ -154,11 +163,15 @@ fn clock_offset_ms(manifest: &Value) -> i64 {
     let last = orders
         .filter_map(|order| order["timestamp"].as_f64())
         .fold(0.0, f64::max);
-    let last = Duration::from_secs_f64(last).as_millis();
+    offset_after_ms(Duration::from_secs_f64(last))
+}
+
+/// The clock offset that makes it shortly after this Unix time.
+fn offset_after_ms(time: Duration) -> i64 {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .expect("after 1970")
         .as_millis();
     let ms = |time| i64::try_from(time).expect("a time of our days");
-    ms(last) + LATER_MS - ms(now)
+    ms(time.as_millis()) + LATER_MS - ms(now)
 }

@@ -1,5 +1,8 @@
 //! `dronedispatch backup` and `restore`.
 
+mod drill;
+mod mistakes;
+
 use std::time::Duration;
 
 use kv_client::{Kv, Put, PutOptions, op};
