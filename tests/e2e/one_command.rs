@@ -197,7 +197,8 @@ async fn a_closed_data_folder_stays_closed_unless_it_is_opened_on_purpose() {
         up.stop();
     }
     let refusal = |name: &str, flags: [&str; 2], path: &Path| {
-        let output = Command::new(program(name)).args(flags).arg(path).output();
+        let mut command = Command::new("timeout");
+        let output = command.arg("60").arg(program(name)).args(flags).arg(path).output();
         let output = output.expect("it runs");
         assert!(!output.status.success());
         String::from_utf8_lossy(&output.stderr).into_owned()
