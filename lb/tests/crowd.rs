@@ -89,6 +89,9 @@ fn crowd() -> (usize, usize) {
 async fn connect(to: SocketAddr, number: usize) -> TcpStream {
     let source = u8::try_from(number / PER_SOURCE + 2).unwrap();
     let socket = TcpSocket::new_v4().unwrap();
+    // Where Docker runs, the kernel tracks each closed connection for two minutes. Some 25 runs in a row would fill that table,
+    // and new connections would be dropped. A reset connection is tracked for ten seconds.
+    socket.set_zero_linger().unwrap();
     socket.bind((Ipv4Addr::new(127, 0, 1, source), 0).into()).unwrap();
     socket.connect(to).await.unwrap()
 }
