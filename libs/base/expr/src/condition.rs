@@ -15,7 +15,7 @@ impl Condition {
     /// # Errors
     /// [`NoExpression`]
     pub fn new(text: &str, names: &[&str]) -> Result<Self, NoExpression> {
-        let node = Node::parse(text)?;
+        let node = parse(text)?;
         node.check_names(names)?;
         Ok(Self(Ok(node)))
     }
@@ -24,7 +24,7 @@ impl Condition {
     /// evaluation fails with that.
     #[must_use]
     pub fn stored(text: &str) -> Self {
-        Self(Node::parse(text))
+        Self(parse(text))
     }
 
     /// Why a stored condition can never be evaluated.
@@ -48,7 +48,8 @@ impl Condition {
     /// least `units`.
     pub fn evaluate_within(&self, values: &Values, units: usize) -> Evaluated<bool> {
         Evaluator::run_within(values, units, |evaluator| {
-            Ok(evaluator.expression(self.0.as_ref()?)?.is_true())
+            let value = evaluator.expression(self.0.as_ref()?)?;
+            Ok(evaluator.holds(&value))
         })
     }
 
@@ -65,6 +66,16 @@ impl Condition {
     pub fn holds(&self, values: &Values) -> bool {
         self.check(values).unwrap_or(false)
     }
+}
+
+fn parse(text: &str) -> Result<Node, NoExpression> {
+    Node::parse(text).map_err(|error| {
+        if text.contains("${") {
+            NoExpression(format!("{error}; write a condition without ${{ and }}"))
+        } else {
+            error
+        }
+    })
 }
 
 #[cfg(test)]

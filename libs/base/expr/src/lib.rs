@@ -1,10 +1,11 @@
 //! Expressions that users write: a [`Condition`] such as `data.weight > 5 and data.status in ['failed', 'cancelled']`, and a
 //! [`Template`] such as `{"count": "${data.total}"}`.
 //!
-//! The language is that of minijinja's expressions, with three differences:
+//! The language is that of minijinja's expressions, with four differences:
 //!
 //! - A missing value is null: it `is none`, equals `none`, and is smaller than any number.
 //! - `<`, `<=`, `>` and `>=` compare numeric text as a number. Other text is greater than any number, with a [`Warning`].
+//! - They, `sort`, `min` and `max` order RFC 3339 times with a zone as times.
 //! - A number that is only passed on keeps its text (see [`Json`]).
 //!
 //! Whoever may write an expression must not be able to stop the process with it, so stack, memory and time are limited whatever the

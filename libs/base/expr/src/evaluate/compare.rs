@@ -2,26 +2,30 @@
 
 use std::cmp::Ordering;
 
+use jiff::Timestamp;
 use minijinja::Value;
 use minijinja::value::ValueKind;
 
 use super::budget::CALL;
 use super::value::{fields, integer, is_container, items, rounded};
+use super::warnings::show;
 use super::{Arguments, Evaluator, failure, invalid};
-use crate::outcome::{quote, shorten};
+use crate::NoValue;
 use crate::syntax::Comparison;
-use crate::{NoValue, Warning};
 
-/// Most warnings of one evaluation.
-const WARNINGS_MAX: usize = 5;
-/// Most characters of a number that a warning shows.
-const SHOWN_MAX: usize = 40;
+/// Most bytes of a time.
+const TIME_MAX: usize = 64;
 
 impl Evaluator<'_> {
     pub(super) fn compare(&mut self, comparison: Comparison, left: &Value, right: &Value) -> Result<bool, NoValue> {
         Ok(match comparison {
-            Comparison::Equal => self.equals(left, right)?,
-            Comparison::NotEqual => !self.equals(left, right)?,
+            Comparison::Equal | Comparison::NotEqual => {
+                let is_equal = self.equals(left, right)?;
+                if !is_equal {
+                    self.warn_of_unequal_types(left, right);
+                }
+                is_equal == (comparison == Comparison::Equal)
+            }
             Comparison::Less => self.order(left, "<", right)?.is_lt(),
             Comparison::LessOrEqual => self.order(left, "<=", right)?.is_le(),
             Comparison::Greater => self.order(left, ">", right)?.is_gt(),
@@ -76,7 +80,11 @@ impl Evaluator<'_> {
                 (None, Some(_)) => self.warn_of_text(left, [left, right], symbol),
                 (Some(_), None) => self.warn_of_text(right, [left, right], symbol),
                 // Dates and names are meant to be compared as text.
-                (None, None) => {}
+                (None, None) => {
+                    if let Some((left, right)) = parse_time(left).zip(parse_time(right)) {
+                        return Ok(left.cmp(&right));
+                    }
+                }
             }
         }
         Ok(plain_left.cmp(&plain_right))
@@ -108,26 +116,15 @@ impl Evaluator<'_> {
     }
 
     fn warn_of_text(&mut self, text: &Value, operands: [&Value; 2], symbol: &str) {
-        if self.warnings.len() == WARNINGS_MAX {
-            return;
-        }
-        let show = |value: &Value| {
-            value
-                .as_str()
-                .map_or_else(|| shorten(&value.to_string(), SHOWN_MAX), quote)
-        };
         let consequence = if operands.iter().all(|operand| operand.as_str().is_some()) {
             "both are compared as text"
         } else {
             "it counts as greater than any number"
         };
-        let ([left, right], text) = (operands.map(show), show(text));
-        let warning = Warning(format!(
-            "{left} {symbol} {right}: the text {text} is not a number, so {consequence}"
-        ));
-        if !self.warnings.contains(&warning) {
-            self.warnings.push(warning);
-        }
+        self.warn(|| {
+            let ([left, right], text) = (operands.map(show), show(text));
+            format!("{left} {symbol} {right}: the text {text} is not a number, so {consequence}")
+        });
     }
 
     /// Whether `wanted` is in `container`; `None` if that cannot contain anything.
@@ -149,6 +146,9 @@ impl Evaluator<'_> {
                 return Ok(Some(true));
             }
         }
+        for item in items {
+            self.warn_of_unequal_types(item, wanted);
+        }
         Ok(Some(false))
     }
 }
@@ -165,8 +165,14 @@ fn comparison_named(test: &str) -> Option<Comparison> {
     })
 }
 
+/// The time in a text such as `2026-12-01T09:30:00+02:00`. It must have a zone.
+pub(super) fn parse_time(value: &Value) -> Option<Timestamp> {
+    let has_shape = |text: &&str| text.len() <= TIME_MAX && text.as_bytes().get(13) == Some(&b':');
+    value.as_str().filter(has_shape)?.parse().ok()
+}
+
 /// Parses a decimal number such as `5.00`, `-3`, `007` or `1e3`, with white space around it.
-fn parse_number(text: &str) -> Option<Value> {
+pub(super) fn parse_number(text: &str) -> Option<Value> {
     let text = text.trim();
     // Rust also parses "inf" and "NaN".
     let is_decimal = text.ends_with(|last: char| last.is_ascii_digit() || last == '.');

@@ -8,6 +8,7 @@ use minijinja::Value;
 
 use super::budget::{CALL, PRINTING_FACTOR, SLOT, VISIT};
 use super::value::{is_container, rounded};
+use super::warnings::tests_presence;
 use super::{Arguments, Evaluator, failure, invalid};
 use crate::NoValue;
 
@@ -58,23 +59,27 @@ impl Evaluator<'_> {
     }
 
     /// The value at a path such as `address.lines.0`.
-    pub(super) fn attribute(&mut self, value: &Value, path: &Value) -> Result<Value, NoValue> {
+    pub(super) fn attribute(&mut self, value: &Value, path: &Value, is_optional: bool) -> Result<Value, NoValue> {
         let Some(path) = path.as_str() else {
             return self.item(value, path);
         };
         self.budget.spend(path.len())?;
         path.split('.').try_fold(value.clone(), |value, field| {
-            self.item(
+            self.field(
                 &value,
                 &field.parse::<usize>().map_or_else(|_| field.into(), Value::from),
+                is_optional,
             )
         })
     }
 
     /// The attribute at `path` of each item.
-    pub(super) fn attributes(&mut self, list: &Value, path: &Value) -> Result<Vec<Value>, NoValue> {
+    pub(super) fn attributes(&mut self, list: &Value, path: &Value, is_optional: bool) -> Result<Vec<Value>, NoValue> {
         let items = self.budget.collect(list)?;
-        items.iter().map(|item| self.attribute(item, path)).collect()
+        items
+            .iter()
+            .map(|item| self.attribute(item, path, is_optional))
+            .collect()
     }
 
     fn map(&mut self, list: &Value, mut arguments: Arguments) -> Result<Value, NoValue> {
@@ -84,7 +89,11 @@ impl Evaluator<'_> {
                 return Err(invalid("map takes either a filter, or attribute and default"));
             }
             let or_default = |value: Value| if value.is_undefined() { default.clone() } else { value };
-            return Ok(self.attributes(list, &path)?.into_iter().map(or_default).collect());
+            return Ok(self
+                .attributes(list, &path, !default.is_undefined())?
+                .into_iter()
+                .map(or_default)
+                .collect());
         }
         let names = arguments.positional.iter().map(Value::as_str);
         if names.take_while(|name| *name == Some("map")).count() >= MAP_NESTING_MAX {
@@ -112,12 +121,12 @@ impl Evaluator<'_> {
         let mut selected = Vec::new();
         for item in self.budget.collect(list)? {
             let subject = match path {
-                Some(path) => self.attribute(&item, path)?,
+                Some(path) => self.attribute(&item, path, test.is_some_and(|(test, _)| tests_presence(test)))?,
                 None => item.clone(),
             };
             let passes = match test {
                 Some((test, rest)) => self.pass_on(rest).and_then(|rest| self.test(test, &subject, rest))?,
-                None => subject.is_true(),
+                None => self.holds(&subject),
             };
             if passes == name.starts_with("select") {
                 selected.push(item);
@@ -194,7 +203,7 @@ impl Evaluator<'_> {
             .filter(is_given)
             .or_else(|| arguments.named.remove("attribute"));
         let items = match path.filter(is_given) {
-            Some(path) => self.attributes(list, &path)?,
+            Some(path) => self.attributes(list, &path, false)?,
             None if is_container(list) => return Ok(list.clone()),
             None => self.budget.collect(&rounded(list))?,
         };

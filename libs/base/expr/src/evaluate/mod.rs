@@ -6,6 +6,7 @@ mod filters;
 mod ordering;
 mod output;
 pub(crate) mod value;
+mod warnings;
 
 use std::collections::BTreeMap;
 
@@ -29,6 +30,8 @@ pub(crate) struct Evaluator<'a> {
     /// Holds minijinja's fuel for the current expression. Most conditions never need it.
     state: Option<State<'static, 'static>>,
     warnings: Vec<Warning>,
+    /// Units that are left for the search for misspelt fields.
+    search_left: usize,
     /// Bytes that a template has inserted so far.
     inserted: usize,
 }
@@ -69,6 +72,7 @@ impl<'a> Evaluator<'a> {
             budget: Budget::new(units),
             state: None,
             warnings: Vec::new(),
+            search_left: warnings::SEARCH_MAX,
             inserted: 0,
         };
         let result = work(&mut evaluator);
@@ -101,9 +105,9 @@ impl<'a> Evaluator<'a> {
 
     fn node(&mut self, node: &Node) -> Result<Value, NoValue> {
         let mut value = self.start(&node.start)?;
-        for step in &node.steps {
+        for (index, step) in node.steps.iter().enumerate() {
             self.budget.spend(VISIT)?;
-            value = self.step(value, step)?;
+            value = self.step(value, step, warnings::is_deliberate(node, index))?;
         }
         Ok(value)
     }
@@ -125,25 +129,29 @@ impl<'a> Evaluator<'a> {
             Start::Map(nodes) => self.nodes(nodes).and_then(|entries| self.map_literal(&entries)),
             Start::If(nodes) => {
                 let [condition, then, otherwise] = &**nodes;
-                let holds = self.node(condition)?.is_true();
+                let condition = self.node(condition)?;
+                let holds = self.holds(&condition);
                 self.node(if holds { then } else { otherwise })
             }
         }
     }
 
-    fn step(&mut self, value: Value, step: &Step) -> Result<Value, NoValue> {
+    fn step(&mut self, value: Value, step: &Step, is_deliberate: bool) -> Result<Value, NoValue> {
         match step {
-            Step::Field(key) => self.item(&value, key),
-            Step::Item(key) => self.node(key).and_then(|key| self.item(&value, &key)),
+            Step::Field(key) => self.field(&value, key, is_deliberate),
+            Step::Item(key) => self.node(key).and_then(|key| self.field(&value, &key, is_deliberate)),
             Step::Operator(operator, others) => {
                 let others = self.nodes(others)?;
+                if let ([other], false) = (others.as_slice(), is_deliberate) {
+                    self.warn_of_arithmetic(*operator, &value, other);
+                }
                 self.operate(*operator, value, others)
             }
             Step::Compare(others) => self.compare_all(value, others).map(Value::from),
-            Step::And(other) if value.is_true() => self.node(other),
-            Step::Or(other) if !value.is_true() => self.node(other),
+            Step::And(other) if self.holds(&value) => self.node(other),
+            Step::Or(other) if !self.holds(&value) => self.node(other),
             Step::And(_) | Step::Or(_) => Ok(value),
-            Step::Not => Ok(Value::from(!value.is_true())),
+            Step::Not => Ok(Value::from(!self.holds(&value))),
             Step::Filter(name, arguments) => {
                 let arguments = self.arguments(arguments)?;
                 self.filter(name, &value, arguments)
@@ -178,6 +186,15 @@ impl<'a> Evaluator<'a> {
         let item = value.get_item(&key).unwrap_or_default();
         check_valid(&item)?;
         Ok(item)
+    }
+
+    /// Like [`item`](Self::item), with a warning if a field that is not optional seems misspelt.
+    fn field(&mut self, value: &Value, key: &Value, is_optional: bool) -> Result<Value, NoValue> {
+        let field = self.item(value, key)?;
+        if field.is_undefined() && !is_optional {
+            self.warn_of_typo(value, key)?;
+        }
+        Ok(field)
     }
 
     fn map_literal(&mut self, entries: &[Value]) -> Result<Value, NoValue> {

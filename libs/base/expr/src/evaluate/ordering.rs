@@ -8,6 +8,7 @@ use std::ptr;
 use minijinja::Value;
 
 use super::budget::{CALL, SLOT};
+use super::compare::parse_time;
 use super::value::{Group, children, fields, items, map_children, rounded};
 use super::{Arguments, Evaluator};
 use crate::NoValue;
@@ -17,7 +18,12 @@ impl Evaluator<'_> {
         let has_exact = self.budget.measure(list)?.has_exact;
         let argument_units = self.budget.measure_all(arguments.values())?.units;
         self.budget.spend_each(list.len().unwrap_or(0), argument_units)?;
-        self.pay_for_comparisons(name, list, &arguments)?;
+        let keys = self.pay_for_comparisons(name, list, &arguments)?;
+        let ordered = items(list).filter(|_| matches!(name, "sort" | "min" | "max"));
+        if ordered.is_some_and(|items| items.len() > 1) {
+            self.warn_of_text_order(name, &keys);
+        }
+        let is_reversed = arguments.named.get("reverse").is_some_and(Value::is_true);
         if let Some(default) = arguments.named.get_mut("default") {
             *default = self.budget.round_all(default)?;
         }
@@ -27,6 +33,10 @@ impl Evaluator<'_> {
             list.clone()
         };
         let mut result = self.builtin(name, copy.clone(), arguments)?;
+        // minijinja has checked the arguments, but it orders times as text.
+        if let Some(result) = ordered.and_then(|items| by_time(name, items, &keys, is_reversed)) {
+            return self.budget.adopt(result);
+        }
         if name == "groupby" {
             result = map_children(&result, &mut |group| self.adopt_group(group))?;
         }
@@ -36,18 +46,20 @@ impl Evaluator<'_> {
         self.budget.adopt(result)
     }
 
-    fn pay_for_comparisons(&mut self, name: &str, list: &Value, arguments: &Arguments) -> Result<(), NoValue> {
+    /// Returns the keys that are compared.
+    fn pay_for_comparisons(&mut self, name: &str, list: &Value, arguments: &Arguments) -> Result<Vec<Value>, NoValue> {
+        let is_optional = arguments.named.contains_key("default");
         let path = arguments.positional.first().filter(|path| path.as_str().is_some());
         let keys = match path.or(arguments.named.get("attribute")).and_then(Value::as_str) {
             Some(paths) if name == "sort" => {
                 let mut keys = Vec::new();
                 for path in paths.split(',') {
                     self.budget.spend(SLOT)?;
-                    keys.extend(self.attributes(list, &path.trim().into())?);
+                    keys.extend(self.attributes(list, &path.trim().into(), is_optional)?);
                 }
                 keys
             }
-            Some(path) => self.attributes(list, &path.into())?,
+            Some(path) => self.attributes(list, &path.into(), is_optional)?,
             None if name == "dictsort" && arguments.named.get("by").and_then(Value::as_str) == Some("value") => {
                 children(list).cloned().collect()
             }
@@ -59,7 +71,8 @@ impl Evaluator<'_> {
         }
         // Each comparison converts both strings to lower case, and the longest may be compared with all others.
         let longest = keys.iter().filter_map(Value::as_str).map(str::len).max();
-        self.budget.spend_each(keys.len(), longest.unwrap_or(0))
+        self.budget.spend_each(keys.len(), longest.unwrap_or(0))?;
+        Ok(keys)
     }
 
     /// minijinja's group has a lazy list, and cannot be copied.
@@ -67,6 +80,23 @@ impl Evaluator<'_> {
         self.budget.spend(CALL)?;
         let part = |index| group.get_item_by_index(index).unwrap_or_default();
         Ok(Value::from_object(Group(vec![part(0), self.budget.adopt(part(1))?])))
+    }
+}
+
+/// The result of `sort`, `min` or `max`, if each item has one key and that is a time.
+fn by_time(name: &str, items: &[Value], keys: &[Value], is_reversed: bool) -> Option<Value> {
+    if items.len() != keys.len() {
+        return None;
+    }
+    let timed = keys.iter().zip(items).map(|(key, item)| Some((parse_time(key)?, item)));
+    let mut timed = timed.collect::<Option<Vec<_>>>()?;
+    let is_descending = name == "max" || (name == "sort" && is_reversed);
+    timed.sort_by(|(a, _), (b, _)| if is_descending { b.cmp(a) } else { a.cmp(b) });
+    let mut sorted = timed.into_iter().map(|(_, item)| item.clone());
+    if name == "sort" {
+        Some(sorted.collect())
+    } else {
+        sorted.next()
     }
 }
 

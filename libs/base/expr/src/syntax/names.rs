@@ -14,10 +14,14 @@ impl Node {
         let unknown = paths.iter().filter_map(|path| unknown(path, names));
         let mut unknown: Vec<_> = unknown.map(|name| format!("{name:?}")).collect();
         if !unknown.is_empty() {
+            let has_null = unknown.iter().any(|name| name.eq_ignore_ascii_case("\"null\""));
+            let hint = if has_null { "; for null, write none" } else { "" };
             unknown.dedup();
             unknown.truncate(SHOWN_MAX);
             let (unknown, expected) = (unknown.join(" and no "), names[..names.len().min(SHOWN_MAX)].join(", "));
-            return Err(NoExpression(format!("there is no {unknown}; expected {expected}")));
+            return Err(NoExpression(format!(
+                "there is no {unknown}; expected {expected}{hint}"
+            )));
         }
         let mut steps = Vec::new();
         self.for_each(&mut |node| steps.extend(&node.steps));

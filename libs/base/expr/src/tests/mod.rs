@@ -2,6 +2,7 @@
 
 mod generated;
 mod limits;
+mod misreads;
 mod semantics;
 
 use std::process::Command;

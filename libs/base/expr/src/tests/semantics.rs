@@ -36,12 +36,14 @@ fn numeric_text_compares_as_a_number() {
         "'10' > '9' and ' 7 ' < 8 and '-3' < 0 and '007' < 8 and '1e3' > 999 and '.5' < 1",
         "'12345678901234567890123' > 12345678901234567890122",
         "data.amount is lt 100 and data.items|selectattr('n', '>', 9)|length == 2",
-        "data.amount != 5 and data.amount != '5' and data.amount not in [5]",
+        "data.amount != '5'",
         "'2026-01-31' < '2026-02-01' and 'abc' < 'abd'",
     ] {
         let evaluated = Condition::new(text, &["data"]).unwrap().evaluate(&values);
         assert_eq!((evaluated.result, evaluated.warnings), (Ok(true), vec![]), "{text}");
     }
+    let unequal = Condition::stored("data.amount != 5 and data.amount not in [5]").evaluate(&values);
+    assert_eq!((unequal.result, unequal.warnings.len()), (Ok(true), 1));
 }
 
 #[test]
