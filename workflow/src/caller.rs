@@ -40,12 +40,28 @@ pub(crate) struct Caller {
     pub(crate) metrics: WorkflowMetrics,
 }
 
+/// The result of a request, and the warnings in its response.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    result: AttemptResult,
+    warnings: Vec<String>,
+}
+
+impl From<AttemptResult> for Attempt {
+    fn from(result: AttemptResult) -> Self {
+        Self {
+            result,
+            warnings: Vec::new(),
+        }
+    }
+}
+
 impl Caller {
-    async fn call(&self, job: &jobs::Job, body: &CallBody) -> AttemptResult {
+    async fn call(&self, job: &jobs::Job, body: &CallBody) -> Attempt {
         let is_too_late = |since: i64| since + KEYS_KNOWN_MS <= self.clock.now();
         let (about, request) = (body.order.job, &body.order.request);
         if about.purpose != Purpose::Question && job.cut_off_since.is_some_and(is_too_late) {
-            return AttemptResult::Expired;
+            return AttemptResult::Expired.into();
         }
         // Each poll has its own idempotency key, so that it gets a fresh answer.
         let key = match about.purpose {
@@ -56,7 +72,7 @@ impl Caller {
         if request.calls_back {
             match self.callbacks.url(&self.services, &body.owner, &job.id).await {
                 Ok(url) => drop(headers.insert(CALLBACK, url)),
-                Err(tried) => return tried,
+                Err(tried) => return tried.into(),
             }
         }
         let sent = Sending {
@@ -70,11 +86,17 @@ impl Caller {
             chain: &body.chain,
             headers,
         };
-        match self.services.send(sent).await {
-            Ok(reply) if request.calls_back && reply.status == StatusCode::ACCEPTED => AttemptResult::Accepted,
-            Ok(reply) => classify(&reply, about.purpose),
-            Err(tried) => tried,
-        }
+        let reply = match self.services.send(sent).await {
+            Ok(reply) => reply,
+            Err(tried) => return tried.into(),
+        };
+        let result = if request.calls_back && reply.status == StatusCode::ACCEPTED {
+            AttemptResult::Accepted
+        } else {
+            classify(&reply, about.purpose)
+        };
+        let warnings = responses::warnings(&reply, &request.service, about.purpose);
+        Attempt { result, warnings }
     }
 
     /// Submits a message to the distributor, if there is one.
@@ -102,18 +124,18 @@ impl Caller {
 
 impl Handler for Caller {
     /// `None` for jobs that send no request.
-    type Result = Option<AttemptResult>;
+    type Result = Option<Attempt>;
 
-    fn attempt<'a>(&'a self, job: &'a jobs::Job) -> Pin<Box<dyn Future<Output = Option<AttemptResult>> + Send + 'a>> {
+    fn attempt<'a>(&'a self, job: &'a jobs::Job) -> Pin<Box<dyn Future<Output = Option<Attempt>> + Send + 'a>> {
         Box::pin(async move {
-            let broken = |error: DbError| AttemptResult::Refused(error.to_string());
+            let broken = |error: DbError| Attempt::from(AttemptResult::Refused(error.to_string()));
             match job.kind.as_str() {
                 CALL => Some(match json::<CallBody>(&job.body) {
                     Ok(body) => self.call(job, &body).await,
                     Err(error) => broken(error),
                 }),
                 TELL => Some(match json::<TellBody>(&job.body) {
-                    Ok(told) => self.tell(&job.id, &told).await,
+                    Ok(told) => self.tell(&job.id, &told).await.into(),
                     Err(error) => broken(error),
                 }),
                 _ => None,
@@ -125,7 +147,7 @@ impl Handler for Caller {
         &self,
         tx: &mut dyn Transaction,
         job: &jobs::Job,
-        result: Option<&Option<AttemptResult>>,
+        result: Option<&Option<Attempt>>,
         now: i64,
     ) -> Result<Settled, SettleError> {
         self.record_with_next(tx, job, result, now).map(|(settled, _)| settled)
@@ -135,12 +157,14 @@ impl Handler for Caller {
         &self,
         tx: &mut dyn Transaction,
         job: &jobs::Job,
-        result: Option<&Option<AttemptResult>>,
+        result: Option<&Option<Attempt>>,
         now: i64,
     ) -> Result<(Settled, Next), SettleError> {
-        let tried = result.and_then(Option::as_ref).unwrap_or(&AttemptResult::Expired);
+        let expired = Attempt::from(AttemptResult::Expired);
+        let attempt = result.and_then(Option::as_ref).unwrap_or(&expired);
+        let tried = &attempt.result;
         match job.kind.as_str() {
-            CALL => self.called(tx, job, tried, now),
+            CALL => self.called(tx, job, attempt, now),
             TELL => {
                 let settled = settle_with_lane(tx, job, &told(job, tried), lane_health(tried), now)?;
                 Ok((settled, Next::default()))
@@ -263,9 +287,10 @@ impl Caller {
         &self,
         tx: &mut dyn Transaction,
         job: &jobs::Job,
-        tried: &AttemptResult,
+        attempt: &Attempt,
         now: i64,
     ) -> Result<(Settled, Next), SettleError> {
+        let tried = &attempt.result;
         let body: CallBody = json(&job.body)?;
         let Some(workflow) = self.open(tx, &body.workflow)? else {
             return Ok((settle(tx, job, &Outcome::Done, now)?, Next::default()));
@@ -280,6 +305,15 @@ impl Caller {
         if let Some(at) = verdict.expires_at {
             queue::set_expiry(tx, &job.id, at)?;
         }
+        // A poll gets the same warnings each time, and must not rewrite the workflow for them.
+        let (about, step) = (body.order.job, &workflow.state.steps[body.order.job.step]);
+        let news = attempt
+            .warnings
+            .iter()
+            .filter(|text| step.run == about.run && step.takes_warning(text));
+        verdict
+            .events
+            .extend(news.map(|text| Event::StepWarned(about.step, text.clone())));
         if verdict.events.is_empty() {
             return Ok((settled, Next::default()));
         }

@@ -16,7 +16,7 @@ use serde_json::json;
 use service::metrics::Metrics;
 
 use crate::callbacks::Callbacks;
-use crate::caller::Caller;
+use crate::caller::{Attempt, Caller};
 use crate::core::attempt::AttemptResult;
 use crate::core::document::Definition;
 use crate::core::event::Purpose;
@@ -113,7 +113,7 @@ impl Program<'_> {
                     }
                     tried => tried,
                 });
-                let (caller, tried) = (Arc::clone(&self.caller), Arc::new(tried));
+                let (caller, tried) = (Arc::clone(&self.caller), Arc::new(tried.map(Attempt::from)));
                 let record = move |tx: &mut dyn Transaction| caller.record(tx, &job, Some(&tried), now);
                 match self.transactions.write(record).await? {
                     // `Lost` is right when the first, unanswered try took effect.

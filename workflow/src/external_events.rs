@@ -173,6 +173,16 @@ impl ExternalEvent {
         check_size("data", &self.data, INPUT_MAX)
     }
 
+    /// Whether the stored event with this name and id has another key or other data.
+    pub(crate) fn differs_from_stored(&self, tx: &mut dyn Transaction, owner: &str) -> Result<bool, DbError> {
+        let rows = tx.query(
+            "SELECT key, data FROM events WHERE owner = $1 AND name = $2 AND id = $3",
+            &[owner.into(), (&self.name).into(), (&self.id).into()],
+        )?;
+        let Some(row) = rows.first() else { return Ok(false) };
+        Ok(row.get::<String>(0)? != self.key || json::<Json>(&row.get::<String>(1)?)? != self.data)
+    }
+
     /// Stores the event once. Each workflow that waits for it gets it in a job of its own. False if it was stored before.
     pub(crate) fn happen(&self, tx: &mut dyn Transaction, owner: &str, now: i64) -> Result<bool, Refusal> {
         lock(tx, owner, &self.name, Some(&self.key))?;

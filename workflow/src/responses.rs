@@ -9,18 +9,19 @@ use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use mime::Mime;
 use outbound::Reply;
 use requests::Refusal;
-use service::http::{Packed, packed};
+use service::http::{Packed, WARNING_HEADER, packed};
 use text::TextError;
 
 use crate::core::attempt::AttemptResult;
 use crate::core::event::Purpose;
 use crate::core::size::check_size;
+use crate::core::state::WARNINGS_MAX;
 
 /// Longest result of a step, in bytes.
 const RESULT_MAX: usize = 256 * 1024;
 /// Longest body that is read, also after unpacking: the longest result in UTF-16, with its byte-order mark.
 pub(crate) const BODY_MAX_BYTES: usize = 2 * RESULT_MAX + 2;
-/// Characters of a body that an error quotes.
+/// Characters of a body that an error quotes, and of a warning in a header.
 const QUOTED_MAX: usize = 300;
 
 /// Why a body cannot be a result.
@@ -64,6 +65,25 @@ pub(crate) fn classify(reply: &Reply, purpose: Purpose) -> AttemptResult {
         500..=599 => AttemptResult::Failed(error),
         _ => AttemptResult::Refused(error),
     }
+}
+
+/// The first warnings in the headers of a response, as warnings of the step.
+pub(crate) fn warnings(reply: &Reply, service: &str, purpose: Purpose) -> Vec<String> {
+    let prefix = if matches!(purpose, Purpose::Undo(_)) {
+        "compensate: "
+    } else {
+        ""
+    };
+    let headers = reply.headers.get_all(WARNING_HEADER).iter().take(WARNINGS_MAX);
+    headers
+        .map(|header| {
+            let text: String = String::from_utf8_lossy(header.as_bytes())
+                .chars()
+                .take(QUOTED_MAX)
+                .collect();
+            format!("{prefix}the service {service:?} warns: {text}")
+        })
+        .collect()
 }
 
 /// Why a result is text although it begins like JSON. Steps that read its fields get nothing.

@@ -83,7 +83,7 @@ impl StartRequest {
         }
     }
 
-    /// Starts the workflow. Also returns the probable mistakes in its document.
+    /// Starts the workflow. Also returns the probable mistakes in its document and input.
     ///
     /// # Errors
     /// [`Refusal::NotFound`], and those of [`Start::start`].
@@ -108,7 +108,9 @@ impl StartRequest {
                 (&*stored, version, hash)
             }
         };
-        let warnings = definitions::warnings(tx, configured, owner, definition)?;
+        let mut warnings = definitions::warnings(tx, configured, owner, definition)?;
+        warnings.extend(definition.time_warnings(now));
+        warnings.extend(input_warning(&self.input));
         if self.rounded_body_hash != self.body_hash
             && let Some(existing) = starts::find(tx, owner, &self.key)?
             && existing.body_hash == self.rounded_body_hash
@@ -127,6 +129,21 @@ impl StartRequest {
         };
         Ok((start.start(engine, tx, owner, now)?, warnings))
     }
+}
+
+/// Any input is allowed, but only an object has fields. A condition on a missing field is false without an error.
+fn input_warning(input: &Json) -> Option<String> {
+    let kind = match input {
+        Json::Null | Json::Object(_) => return None,
+        Json::String(text) if text.trim_start().starts_with('{') => "a text (is its JSON encoded twice?)",
+        Json::String(_) => "a text",
+        Json::Array(_) => "a list",
+        Json::Number(_) => "a number",
+        Json::Bool(_) => "a boolean",
+    };
+    Some(format!(
+        "input is {kind}, not an object, so every input.NAME is missing"
+    ))
 }
 
 fn text_field(body: &Json, name: &str) -> Result<Option<String>, Refusal> {

@@ -249,7 +249,7 @@ pub(crate) struct Filter {
     definition: Option<String>,
     limit: Option<i64>,
     /// The last workflow of the page before.
-    after: Option<String>,
+    pub(crate) after: Option<String>,
 }
 
 /// The answer of `GET /workflows`, newest first.

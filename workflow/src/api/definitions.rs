@@ -32,7 +32,8 @@ pub(super) async fn add(
         .write(move |tx| {
             let owner = &principal.tenant;
             let is_new = definitions::store(tx, owner, &definition, &document, now)?;
-            let warnings = definitions::warnings(tx, &configured, owner, &definition)?;
+            let mut warnings = definitions::warnings(tx, &configured, owner, &definition)?;
+            warnings.extend(definition.time_warnings(now));
             let (id, version) = (definition.id.clone(), definition.version.clone());
             Ok((is_new, Added { id, version, warnings }))
         })

@@ -70,13 +70,20 @@ pub(super) async fn receive(
     event.check()?;
     let now = app.clock.now();
     let id = event.id.clone();
-    app.store
+    let is_conflicting = app
+        .store
         .write(move |tx| {
             if event.happen(tx, &principal.tenant, now)? {
                 triggers::enqueue(tx, &principal.tenant, &event, &cause, false, now)?;
+                return Ok(false);
             }
-            Ok(())
+            Ok(event.differs_from_stored(tx, &principal.tenant)?)
         })
         .await?;
+    if is_conflicting {
+        warnings.add(format!(
+            "this event is ignored as a duplicate: an earlier one with the same name has the id {id:?}, but another key or other data; give each event its own id"
+        ));
+    }
     Ok((StatusCode::ACCEPTED, Json(json!({ "id": id, "status": "accepted" }))))
 }

@@ -24,6 +24,8 @@ use crate::workflows::{self, DetailsResponse, Filter, StatusResponse};
 
 /// Longest reason, in characters.
 const REASON_MAX: usize = 1_000;
+/// Most characters of a value that a warning quotes.
+const QUOTED_MAX: usize = 100;
 
 /// The response to a start.
 #[derive(Debug, Serialize)]
@@ -92,7 +94,22 @@ impl Started {
     }
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal, Query(filter): Query<Filter>) -> Answer {
+pub(super) async fn list(
+    State(app): State<Arc<App>>,
+    principal: Principal,
+    warnings: Warnings,
+    Query(filter): Query<Filter>,
+) -> Answer {
+    if let Some(after) = filter
+        .after
+        .as_deref()
+        .filter(|after| !after.is_empty() && Uuid::try_parse(after).is_err())
+    {
+        let shown: String = after.chars().take(QUOTED_MAX).collect();
+        warnings.add(format!(
+            "after is {shown:?}, which is not a workflow id; expected the last id of the previous page"
+        ));
+    }
     let now = app.clock.now();
     let found = app
         .store

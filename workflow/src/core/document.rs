@@ -83,7 +83,11 @@ pub(crate) enum Time {
     /// Milliseconds
     After(i64),
     /// RFC 3339
-    At(Template),
+    At {
+        at: Template,
+        /// The time, if `at` has no placeholder.
+        fixed: Option<i64>,
+    },
 }
 
 /// A call, and what its answer means.
@@ -142,6 +146,24 @@ impl Kind {
 }
 
 impl Definition {
+    /// Warnings about the fixed times that a workflow cannot wait for if it starts at `now`.
+    pub(crate) fn time_warnings(&self, now: i64) -> impl Iterator<Item = String> {
+        self.steps.iter().enumerate().filter_map(move |(number, step)| {
+            let Kind::Wait(Time::At { fixed: Some(at), .. }) = &step.kind else {
+                return None;
+            };
+            let issue = if *at < now {
+                "is in the past, so the step does not wait".to_owned()
+            } else if at - now > self.timeout_ms {
+                let sec = self.timeout_ms as f64 / 1e3;
+                format!("is beyond the timeout of the whole workflow, which fails after {sec} s")
+            } else {
+                return None;
+            };
+            Some(format!("steps[{number}].at {issue} (step {:?})", step.id))
+        })
+    }
+
     /// The index of the step with this id.
     pub(crate) fn step(&self, id: &str) -> Option<usize> {
         self.steps.iter().position(|step| step.id == id)

@@ -76,7 +76,7 @@ impl Story<'_> {
         let wakes_at = match &step.kind {
             Kind::Call(work) => return self.call(number, work, &values),
             Kind::Wait(Time::After(ms)) => self.now + ms,
-            Kind::Wait(Time::At(at)) => date("at", &self.line(number, "at", at, &values)?).map_err(invalid)?,
+            Kind::Wait(Time::At { at, .. }) => date("at", &self.line(number, "at", at, &values)?).map_err(invalid)?,
             Kind::Event { name, key, timeout_ms } => {
                 let name = self.line(number, "event", name, &values)?;
                 let key = key.as_ref().map(|key| self.line(number, "key", key, &values));

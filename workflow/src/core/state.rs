@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::document::Definition;
 
 /// Most warnings that are kept for one run of a step.
-const WARNINGS_MAX: usize = 5;
+pub(crate) const WARNINGS_MAX: usize = 5;
 
 /// What a workflow is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,7 +132,7 @@ pub(crate) struct StepState {
     /// After a retry, the time from which events count for this step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) events_since: Option<i64>,
-    /// What its expressions have warned of.
+    /// What its expressions and its service have warned of.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
 }
@@ -168,6 +168,16 @@ pub(crate) struct Request {
 }
 
 impl StepStatus {
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Pending,
+        Self::Running,
+        Self::Completed,
+        Self::Failed,
+        Self::Skipped,
+        Self::Cancelled,
+        Self::Compensated,
+    ];
+
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Pending => "pending",

@@ -15,6 +15,11 @@ async fn what_has_no_effect_is_named() {
     let named = json!({ "workflow_definition_id": "ask", "priority": 1 });
     for (request, body, warning) in [
         ("GET /workflows?staus=failed", Value::Null, r#"did you mean "status""#),
+        (
+            "GET /workflows?after=zzz",
+            Value::Null,
+            r#""zzz", which is not a workflow id"#,
+        ),
         ("GET /services?limit=1", Value::Null, r#""limit""#),
         ("POST /workflows", named.clone(), r#""priority""#),
         (
@@ -122,4 +127,105 @@ async fn a_limit_that_would_be_ignored_is_rejected() {
     }
     assert_eq!(workflows.get("/workflows").await["count"], 2);
     assert_eq!(workflows.get("/workflows?status=running").await["count"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reused_event_id_is_named_if_the_event_differs() {
+    let workflows = Workflows::start(&Shop::start().await).await;
+    for (name, key, amount, is_named) in [
+        ("paid", "A", 1, false),
+        ("paid", "A", 1, false),
+        ("paid", "B", 1, true),
+        ("paid", "A", 2, true),
+        ("refunded", "B", 2, false),
+    ] {
+        let event = json!({ "id": "7", "event": name, "key": key, "data": { "amount": amount } });
+        let (status, answer) = workflows.call(Method::POST, "/events", event).await;
+        let warning = answer["warnings"][0].as_str().unwrap_or_default();
+        assert_eq!(
+            (status, warning.contains("duplicate")),
+            (202, is_named),
+            "{name} {key} {amount}: {answer}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_shows_the_first_warnings_of_its_service() {
+    let workflows = Workflows::start(&Shop::start().await).await;
+    workflows.register_itself().await;
+    let mut many = json!({ "event": "paid" });
+    for number in 0..8 {
+        many[format!("extra_{number}")] = json!(1);
+    }
+    let step =
+        |id: &str, body: Value| json!({ "id": id, "service": "workflow", "action": "events", "parameters": body });
+    let steps = json!([
+        step("one", json!({ "event": "paid", "kye": "A" })),
+        step("many", many),
+        step("none", json!({ "event": "paid" }))
+    ]);
+    let id = workflows.begin(steps, Value::Null).await;
+    let status = workflows.wait(&id, "completed").await;
+    let counts = ["one", "many", "none"].map(|id| status["steps"][id]["warnings"].as_array().map_or(0, Vec::len));
+    assert_eq!(counts, [1, 5, 0], "{status}");
+    let warning = status["steps"]["one"]["warnings"][0].as_str().unwrap();
+    assert!(
+        warning.starts_with(r#"the service "workflow" warns"#) && warning.contains("kye"),
+        "{warning}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_names_inputs_times_and_statuses_that_cannot_be_meant() {
+    let workflows = Workflows::start(&Shop::start().await).await;
+    let check = async |path: &str, body: Value, expected: Option<&str>| {
+        let (status, answer) = workflows.call(Method::POST, path, body).await;
+        let warnings = answer["warnings"].as_array().unwrap();
+        assert_eq!(
+            (status, warnings.len()),
+            (201, usize::from(expected.is_some())),
+            "{answer}"
+        );
+        assert!(
+            expected.is_none_or(|text| warnings[0].as_str().unwrap().contains(text)),
+            "{answer}"
+        );
+    };
+    let ask = json!({ "id": "a", "type": "human_task" });
+    for (input, expected) in [
+        (json!(r#"{"weight":9}"#), Some("encoded twice")),
+        (json!([9]), Some("input is a list")),
+        (json!({ "weight": 9 }), None),
+    ] {
+        check(
+            "/workflows",
+            json!({ "id": "x", "steps": [ask], "input": input }),
+            expected,
+        )
+        .await;
+    }
+    let tomorrow = requests::checks::show_time(jobs::Clock::system().now() + 86_400_000);
+    for (id, at, expected) in [
+        ("past", "2001-01-01T00:00:00Z", Some("steps[0].at is in the past")),
+        ("far", "2200-01-01T00:00:00Z", Some("beyond the timeout")),
+        ("near", tomorrow.as_str(), None),
+    ] {
+        let document = json!({ "id": id, "steps": [{ "id": "a", "type": "wait", "at": at }] });
+        check("/workflows", document.clone(), expected).await;
+        check("/workflow-definitions", document, expected).await;
+        check("/workflows", json!({ "workflow_definition_id": id }), expected).await;
+    }
+    for (condition, expected) in [
+        ("steps.a.status == 'complete'", Some(r#"did you mean "completed""#)),
+        (r#"true and steps.a.status!="done""#, Some("never the status")),
+        (
+            "steps.a.status == 'completed' and steps.a.result.data.status == 'done'",
+            None,
+        ),
+        ("input.steps.a.status == 'done'", None),
+    ] {
+        let next = json!({ "id": "b", "type": "human_task", "depends_on": ["a"], "condition": condition });
+        check("/workflows", json!({ "id": "x", "steps": [ask, next] }), expected).await;
+    }
 }

@@ -7,6 +7,7 @@ use super::fields::{Fields, quoted};
 use super::names::StepType;
 use super::{Outline, suggestion};
 use crate::core::document::Source;
+use crate::core::state::StepStatus;
 
 /// The fields of `steps.ID`, of the result of a human task, and of the input that a trigger gives.
 const OF_STEP: &[&str] = &["result", "output", "status"];
@@ -42,6 +43,15 @@ impl Expressions<'_> {
         let condition = compile_condition(self.fields, field, &self.names())?;
         for path in condition.iter().flat_map(Condition::paths) {
             self.check_path(field, &path)?;
+        }
+        let text = self.fields.get(field).and_then(Json::as_str).unwrap_or_default();
+        let known = StepStatus::ALL.map(StepStatus::name);
+        for status in compared_statuses(text).filter(|status| !known.contains(status)) {
+            let (hint, status) = (suggestion(status, &known), quoted(status));
+            self.fields.warn(
+                field,
+                format!("compares with {status}, which is never the status of a step{hint}"),
+            );
         }
         Ok(condition)
     }
@@ -163,6 +173,24 @@ pub(super) fn compile_condition(
         );
     }
     Ok(Some(condition))
+}
+
+/// The texts in `steps.ID.status == '…'` and `steps.ID.status != '…'`. Other forms of comparison are not found.
+fn compared_statuses(condition: &str) -> impl Iterator<Item = &str> {
+    let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    condition.match_indices("steps.").filter_map(move |(at, root)| {
+        if condition[..at].ends_with(|letter: char| letter == '.' || is_in_name(letter)) {
+            return None;
+        }
+        let rest = condition[at + root.len()..].trim_start_matches(is_in_name);
+        let rest = rest.strip_prefix(".status")?.trim_start();
+        let rest = rest
+            .strip_prefix("==")
+            .or_else(|| rest.strip_prefix("!="))?
+            .trim_start();
+        let quote = rest.chars().next().filter(|letter| matches!(letter, '\'' | '"'))?;
+        rest[1..].split(quote).next()
+    })
 }
 
 /// What is wrong with a path, if the input is an event.

@@ -84,8 +84,9 @@ impl<'a> StepParser<'a> {
 
     fn time(&self) -> Result<Time, Refusal> {
         let at = self.expressions(self.fields, Moment::Start).text("at")?;
-        let fixed = self.fields.get("at").filter(|_| self.fields.source() != Source::Stored);
-        match fixed {
+        let written = self.fields.get("at");
+        let fixed = written.and_then(Json::as_str).and_then(|at| date("at", at).ok());
+        match written.filter(|_| self.fields.source() != Source::Stored) {
             Some(Json::String(at)) if at.contains("${") => {}
             Some(Json::String(at)) => drop(date("at", at).map_err(|refusal| self.fields.locate(refusal))?),
             Some(other) => {
@@ -97,7 +98,7 @@ impl<'a> StepParser<'a> {
         }
         match (self.duration("for")?, at) {
             (Some(ms), None) => Ok(Time::After(ms)),
-            (None, Some(at)) => Ok(Time::At(at)),
+            (None, Some(at)) => Ok(Time::At { at, fixed }),
             _ => Err(self.fields.invalid(
                 "for",
                 "expected either for, such as 5m, or at, such as 2026-12-01T09:30:00Z",
