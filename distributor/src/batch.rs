@@ -51,6 +51,8 @@ pub(crate) struct Options {
 pub(crate) struct BatchReceipt {
     pub(crate) id: String,
     pub(crate) distributions: Vec<String>,
+    /// How many of them have no destination.
+    pub(crate) unrouted: i64,
     /// False if the request repeats an earlier one.
     pub(crate) is_new: bool,
 }
@@ -118,6 +120,7 @@ impl Batch {
             }
             let distributions = distributions_of(tx, &id)?;
             return Ok(BatchReceipt {
+                unrouted: count_unrouted(tx, &id)?,
                 id,
                 distributions,
                 is_new: false,
@@ -164,10 +167,20 @@ impl Batch {
         advance(tx, vault, id, now)?;
         Ok(BatchReceipt {
             id: id.to_owned(),
+            unrouted: count_unrouted(tx, id)?,
             distributions,
             is_new: true,
         })
     }
+}
+
+fn count_unrouted(tx: &mut dyn Transaction, batch: &str) -> Result<i64, DbError> {
+    let rows = tx.query(
+        "SELECT count(*) FROM distribution_jobs WHERE batch_id = $1
+             AND NOT EXISTS (SELECT 1 FROM distribution_deliveries WHERE distribution_id = distribution_jobs.id)",
+        &[batch.into()],
+    )?;
+    rows.first().map_or(Ok(0), |row| row.get(0))
 }
 
 fn distributions_of(tx: &mut dyn Transaction, batch: &str) -> Result<Vec<String>, DbError> {

@@ -21,6 +21,7 @@ use crate::health::{self, HealthCheck};
 use crate::ignored;
 use crate::patterns::{self, Events};
 use crate::vault::Vault;
+use crate::webhook;
 
 /// How long the old secrets still sign after a rotation.
 const OLD_SECRET_MS: i64 = 24 * 3_600_000;
@@ -356,6 +357,7 @@ impl Destination {
     /// Warns of the parts of its configuration that have no effect.
     pub(crate) fn warn(&self, warnings: &Warnings) {
         ignored::warn("configuration.", &self.configuration, warnings);
+        webhook::warn_of_overwrites(&self.field_mapping, warnings);
         patterns::warn(
             "configuration.events",
             &self.configuration.events,

@@ -120,6 +120,11 @@ impl Rule {
             Events::Published(Creator::Staff),
             warnings,
         );
+        if actions.template.as_ref().is_some_and(has_double_braces) {
+            warnings.add(
+                "actions.template: {{...}} is sent as it is; a value is written as ${...}, such as ${data.weight}",
+            );
+        }
         if !actions.drop {
             return;
         }
@@ -226,6 +231,12 @@ impl Rule {
         let action = if is_new { "add" } else { "update" };
         Ok(audit::note(tx, owner, action, ("rule", &self.name), &json!({}), now)?)
     }
+}
+
+/// Whether a template has a placeholder of other template languages. In JSON, `{{` occurs only inside a string.
+fn has_double_braces(template: &Json) -> bool {
+    // `${{` starts an expression with an object.
+    text(template).replace("${", "$").contains("{{")
 }
 
 impl Ready {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use expr::Json;
 use requests::checks::show_time;
+use service::http::Warnings;
 
 /// Builds the body. The JSON in `payload` is copied verbatim unless fields are renamed. Numbers always keep their digits.
 ///
@@ -28,6 +29,23 @@ pub(crate) fn body(
         }
     }
     Ok(body.to_string())
+}
+
+/// Warns of mappings that overwrite what another mapping moves. [`body`] applies them in the order of their sources.
+pub(crate) fn warn_of_overwrites(renamed: &BTreeMap<String, String>, warnings: &Warnings) {
+    let mut sources = BTreeMap::new();
+    for (from, to) in renamed {
+        if let Some(earlier) = sources.insert(to, from) {
+            warnings.add(format!(
+                "transform_config.field_mapping: {earlier:?} and {from:?} share the target {to:?}; if a message has both, {earlier:?} is lost"
+            ));
+        }
+        if from < to && renamed.contains_key(to) {
+            warnings.add(format!(
+                "transform_config.field_mapping: {from:?} overwrites {to:?} before that is moved; mappings apply in the order of their sources"
+            ));
+        }
+    }
 }
 
 /// Removes the value at a path such as `data.total`.

@@ -25,6 +25,10 @@ use crate::status::{self, Filter};
 use crate::submission::{Receipt, Submission};
 use crate::unassigned::{self, Unassigned};
 
+/// Why a submission has no destination. Streams are not counted as destinations.
+const UNROUTED: &str =
+    "no destination or subscription wants the data_type, or a rule drops it; at most a stream shows it";
+
 pub(super) async fn submit(
     State(app): State<Arc<App>>,
     principal: Principal,
@@ -50,6 +54,9 @@ pub(super) async fn submit(
         .store
         .write(move |tx| submission.submit(&hash, tx, &vault, &caller, now))
         .await?;
+    if accepted.destinations == 0 {
+        warnings.add(format!("the submission is sent to nobody: {UNROUTED}"));
+    }
     Ok(answer(&accepted))
 }
 
@@ -107,6 +114,12 @@ pub(super) async fn submit_batch(
         .store
         .write(move |tx| batch.submit(&id, &hash, tx, &vault, &caller, now))
         .await?;
+    if accepted.unrouted > 0 {
+        let (unrouted, all) = (accepted.unrouted, accepted.distributions.len());
+        warnings.add(format!(
+            "distributions: {unrouted} of {all} are sent to nobody: {UNROUTED}"
+        ));
+    }
     let body = json!({
         "batch_id": accepted.id,
         "total_distributions": accepted.distributions.len(),

@@ -8,13 +8,22 @@ use requests::checks::show_time;
 
 /// The fields of a pattern without seconds and years.
 const USUAL_FIELDS: usize = 5;
+/// The name of each field but the year, and how many values it has.
+const FIELDS: [(&str, u16); 6] = [
+    ("second", 60),
+    ("minute", 60),
+    ("hour", 24),
+    ("day", 31),
+    ("month", 12),
+    ("weekday", 7),
+];
 
 /// A pattern such as `0 7 * * *`, and its time zone.
 #[derive(Debug, Clone)]
 pub(super) struct Schedule {
     cron: Cron,
     zone: TimeZone,
-    fields: usize,
+    fields: Vec<String>,
 }
 
 /// Finds a time zone by its name in the IANA database, such as `Europe/Rome`.
@@ -36,21 +45,40 @@ impl Schedule {
         Ok(Self {
             cron,
             zone: time_zone(zone)?,
-            fields: pattern.split_whitespace().count(),
+            fields: pattern.split_whitespace().map(str::to_owned).collect(),
         })
     }
 
-    /// A warning if the pattern has more than five fields. Schedulers disagree on whether a sixth means seconds or years.
-    pub(super) fn warning(&self, now: i64) -> Option<String> {
-        (self.fields > USUAL_FIELDS).then(|| {
+    /// A warning for each part of the pattern that likely means something other than intended.
+    pub(super) fn warnings(&self, now: i64) -> Vec<String> {
+        let mut issues = Vec::new();
+        // Schedulers disagree on whether a sixth field means seconds or years.
+        let has_seconds = self.fields.len() > USUAL_FIELDS;
+        if has_seconds {
+            issues.push(format!(
+                "has {} fields, so the first means seconds, not minutes",
+                self.fields.len()
+            ));
+        }
+        for (field, (name, values)) in self.fields.iter().zip(&FIELDS[usize::from(!has_seconds)..]) {
+            let mut steps = field
+                .split(',')
+                .filter_map(|part| part.split_once('/')?.1.parse::<u16>().ok());
+            if let Some(step) = steps.find(|step| step > values) {
+                issues.push(format!(
+                    "has the step {step} in the {name} field, which has only {values} values, so only the first one matches"
+                ));
+            }
+        }
+        let with_times = |issue: String| {
             let times = std::iter::successors(self.next(now), |at| self.next(*at));
             let times: Vec<String> = times.take(3).map(show_time).collect();
             format!(
-                "delivery_preferences.schedule has {} fields, so the first means seconds, not minutes; the next reports are at {}",
-                self.fields,
+                "delivery_preferences.schedule {issue}; the next reports are at {}",
                 times.join(", ")
             )
-        })
+        };
+        issues.into_iter().map(with_times).collect()
     }
 
     /// The first time after this one, both in Unix milliseconds. None if there is none.
@@ -83,5 +111,21 @@ mod tests {
             assert!(error.contains(field) && error.contains("expected"), "{error}");
         }
         assert_eq!(Schedule::new("0 0 30 2 *", "UTC").unwrap().next(0), None, "30 February");
+    }
+
+    #[test]
+    fn a_step_beyond_its_field_is_warned_of() {
+        let warnings = |pattern| Schedule::new(pattern, "UTC").unwrap().warnings(0).join("\n");
+        for (pattern, expected) in [
+            ("*/90 * * * *", "step 90 in the minute field"),
+            ("*/90 * * * *", "at 1970-01-01T01:00:00Z, 1970-01-01T02:00:00Z"),
+            ("0 5,*/36 * * *", "step 36 in the hour field"),
+            ("0 0 0 */45 * *", "step 45 in the day field"),
+        ] {
+            assert!(warnings(pattern).contains(expected), "{}", warnings(pattern));
+        }
+        for pattern in ["*/15 * * * *", "*/60 */24 * * *", "@daily"] {
+            assert_eq!(warnings(pattern), "", "{pattern}");
+        }
     }
 }

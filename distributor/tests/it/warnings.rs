@@ -202,6 +202,72 @@ async fn what_has_no_effect_is_accepted_with_a_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn what_would_be_lost_or_misread_is_accepted_with_a_warning() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    distributor.register("shop", &receiver.url(), &["invoice"]).await;
+    let hook = |name: &str, mapping: Value| {
+        json!({
+            "name": name, "protocol": "REST", "configuration": { "endpoint": receiver.url() },
+            "transform_config": { "field_mapping": mapping },
+        })
+    };
+    let rule = |name: &str, template: Value| json!({ "name": name, "actions": { "template": template } });
+    let batch = |items: Value| json!({ "distributions": items, "options": { "parallel_execution": false } });
+    let unwanted = with(&invoice(), "data_type", json!("unwanted"));
+    let mixed = with(
+        &batch(json!([invoice(), unwanted, invoice()])),
+        "options.idempotency_key",
+        json!("k"),
+    );
+    let scheduled = with(
+        &subscription(&receiver),
+        "delivery_preferences.schedule",
+        json!("*/90 * * * *"),
+    );
+    let scheduled = with(&scheduled, "report_types", json!(["RISK_REPORT"]));
+    for (path, body, warning) in [
+        (
+            REGISTER,
+            hook("a", json!({ "data.a": "x", "data.b": "x" })),
+            Some("share the target"),
+        ),
+        (
+            REGISTER,
+            hook("b", json!({ "data.a": "data.b", "data.b": "data.a" })),
+            Some("overwrites"),
+        ),
+        (REGISTER, hook("c", json!({ "data.a": "x", "data.b": "data.a" })), None),
+        (SUBMIT, unwanted, Some("sent to nobody")),
+        (BULK_SUBMIT, mixed.clone(), Some("1 of 3")),
+        (BULK_SUBMIT, mixed, Some("1 of 3")),
+        (BULK_SUBMIT, batch(json!([invoice(), invoice()])), None),
+        (RULES, rule("a", json!({ "a": ["{{data.a}}"] })), Some("${data.weight}")),
+        (RULES, rule("b", json!({ "a": { "b": "${data.a}" } })), None),
+        (SUBSCRIBE, scheduled, Some("step 90")),
+    ] {
+        let (status, response) = distributor.call(Method::POST, path, body).await;
+        let is_expected = match warning {
+            Some(warning) => response["warnings"].to_string().contains(warning),
+            None => response.get("warnings").is_none(),
+        };
+        assert!(status < 300 && is_expected, "{warning:?}: {status} {response}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_offset_that_lost_its_plus_is_rejected_with_the_spelling_that_works() {
+    let distributor = Distributor::start().await;
+    let list = |day: &str| format!("/distribution/list?from_date={day}");
+    let (status, error) = distributor
+        .call(Method::GET, &list("2026-12-01+01:00"), Value::Null)
+        .await;
+    let encoded = "2026-12-01%2B01:00";
+    assert!(status == 400 && error.to_string().contains(encoded), "{status} {error}");
+    assert_eq!(distributor.call(Method::GET, &list(encoded), Value::Null).await.0, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_owner_of_a_filter_sees_its_warnings_and_errors() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;

@@ -11,10 +11,10 @@ use crate::reporting::ReportType;
 impl Subscription {
     /// Adds the warnings about a valid subscription of `creator`.
     pub(crate) fn warn(&self, creator: Creator, now: i64, warnings: &Warnings) {
-        if let Ok(Some(schedule)) = self.schedule()
-            && let Some(warning) = schedule.warning(now)
-        {
-            warnings.add(warning);
+        if let Ok(Some(schedule)) = self.schedule() {
+            for warning in schedule.warnings(now) {
+                warnings.add(warning);
+            }
         }
         self.warn_of_report_types(creator, warnings);
         self.warn_of_filters(creator, warnings);

@@ -24,6 +24,11 @@ enum DateError {
     Form,
     #[error("the time has no zone; expected Z or an offset such as +01:00 at its end")]
     NoZone,
+    #[error(
+        "a time has no zone, or an offset has lost its +, which a URL turns into a space; \
+         expected a time such as 2026-12-01T09:30:00Z, or in a URL a day such as 2026-12-01%2B01:00"
+    )]
+    TimeOrOffset,
     #[error("there is no such day, time or offset from 1970 on; {EXPECTED}")]
     Impossible,
 }
@@ -69,7 +74,10 @@ fn parse(text: &str) -> Result<Moment, DateError> {
     if !has_form(day, "0000-00-00") {
         return Err(DateError::Form);
     }
-    // `2026-12-01 01:00` may be a time, or an offset whose `+` was decoded as a space. It is read as a time without a zone.
+    // `2026-12-01 01:00` may be a time, or an offset whose `+` was decoded as a space.
+    if [" 00:00", " 0000", " 00"].iter().any(|form| has_form(rest, form)) {
+        return Err(DateError::TimeOrOffset);
+    }
     let Some(time) = rest.strip_prefix(['T', ' ']) else {
         let zone = match rest.as_bytes().first() {
             None => "Z",
@@ -153,6 +161,8 @@ mod tests {
             ("2026-12-01T09:30:00+01:75", "no such day"),
             ("2026-12-01T09:30:00", "no zone"),
             ("2026-12-01 01:00", "no zone"),
+            ("2026-12-01 01:00", "%2B"),
+            ("2026-12-01 0100", "%2B"),
             ("01/12/2026", "expected a date"),
             ("2026-12-0109", "expected a date"),
             ("2026-12-01T09:30:00Z!", "expected a date"),
