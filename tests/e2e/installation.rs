@@ -128,7 +128,8 @@ impl Installation {
         key
     }
 
-    async fn run(&self, words: &[&str], input: &str) -> Printed {
+    /// Runs a command with its data folder and settings.
+    pub(crate) async fn run(&self, words: &[&str], input: &str) -> Printed {
         let mut child = tokio::process::Command::new(program("dronedispatch"))
             .args(words)
             .env("DATA_DIR", &self.data)

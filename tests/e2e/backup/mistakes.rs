@@ -100,6 +100,57 @@ async fn a_half_restored_system_does_not_serve_and_its_restore_overwrites_nothin
     wait_until(TIMEOUT, "the gateway serves", async || ok(place_order()).await).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_closed_installation_is_not_opened_by_mistake() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let old = Installation::start(&folder.path().join("old"), &["--secure"], &[]);
+    let (admin, lb) = (old.new_key("boss", "admin").await, old.lb());
+    old.serves(&admin).await;
+    old.call(&admin, "PUT /kv/a", &json!({"value": 1})).await;
+    let wait = json!({"workflow": {"id": "w", "steps": [{"id": "a", "type": "event_wait", "event": "paid"}]}});
+    old.call(&admin, "POST /api/v1/workflows", &wait).await;
+
+    let create = ["key", "create", "shop", "--role", "customer", "--url", &lb];
+    let shared = old.run(&create, "").await;
+    assert!(shared.stderr.contains("cancel the staff's orders"), "{shared:?}");
+    let own = old.run(&[&create[..], &["--tenant", "shop"]].concat(), "").await;
+    assert!(own.is_success && !own.stderr.contains("warning"), "{own:?}");
+
+    let whole = old.transfer(&["backup", "-"], "").await.stdout;
+    let format_1 = old.transfer(&["backup", "-", "--parts", "kv"], "").await.stdout;
+    for key in ["dd_wrong", own.stdout.trim()] {
+        for (words, input) in [
+            (&["backup", "-"][..], ""),
+            (&["restore", "-", "--parts", "workflow"], whole.as_str()),
+        ] {
+            let denied = old.transfer(&[words, &["--api-key", key]].concat(), input).await;
+            assert!(
+                !denied.is_success && denied.stderr.contains("takes precedence"),
+                "{denied:?}"
+            );
+        }
+    }
+    drop(old);
+
+    let open = Installation::start(&folder.path().join("open"), &["--kv-only"], &[]);
+    let rejected = open.transfer(&["restore", "-"], &whole).await;
+    let names_remedies = rejected.stderr.contains("--secure") && rejected.stderr.contains("SECURE=0");
+    assert!(!rejected.is_success && names_remedies, "{rejected:?}");
+    for line in ["GET /kv/a", "GET /kv/restore:unfinished"] {
+        assert_eq!(open.request("", line, &Value::Null).await.0, 404);
+    }
+    let wanted = Installation::start(&folder.path().join("wanted"), &["--kv-only"], &[("SECURE", "0")]);
+    for (system, backup) in [(open, format_1), (wanted, whole)] {
+        let restored = system.transfer(&["restore", "-"], &backup).await;
+        assert!(
+            restored.is_success && restored.stderr.contains("open to everybody"),
+            "{restored:?}"
+        );
+        assert_eq!(system.call("", "GET /kv/a", &Value::Null).await["value"], 1);
+    }
+}
+
 /// As with Compose, where the services are separate programs that are reached through lb.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_service_takes_a_restore_only_when_started_for_it() {
@@ -129,6 +180,8 @@ async fn a_service_takes_a_restore_only_when_started_for_it() {
     assert_eq!(new_kv.get("a").await, None);
     restore(&["--parts", "kv"]).await.expect("the KV alone");
     assert_eq!(new_kv.get("a").await, Some(json!(1)));
+    let said = restore(&[]).await.expect_err("the KV has data");
+    assert!(said.contains("the rest with `--parts workflow`"), "{said}");
 
     new.stop();
     let mut waiting = new.another_with(&[("FOR_RESTORE", "1")]);

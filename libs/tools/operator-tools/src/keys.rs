@@ -38,9 +38,10 @@ enum Action {
         /// customer, viewer, operator, drone:ID, kv:PREFIX, metrics or admin; repeat it for several
         #[arg(long, required = true, value_name = "ROLE")]
         role: Vec<Role>,
-        /// Whose orders, webhooks and workflows it makes. Viewers, operators and admins read the orders of all tenants
-        #[arg(long, default_value = DEFAULT_TENANT, value_name = "NAME")]
-        tenant: String,
+        /// Whose orders, webhooks and workflows it makes; `default`, the staff's tenant, if not given. Viewers, operators and admins read
+        /// the orders of all tenants
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
         /// How long it counts, such as 12h or 90d; by default until it is revoked
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         expires: Option<u64>,
@@ -176,8 +177,17 @@ async fn act(action: &Action) -> anyhow::Result<u8> {
             expires,
             admin,
         } => {
+            let shares_staff_tenant = tenant.is_none() && role.contains(&Role::Customer);
+            let tenant = tenant.as_deref().unwrap_or(DEFAULT_TENANT);
             let new = json!({"name": name, "roles": role, "tenant": tenant, "expires_in_sec": expires});
-            admin.print_new(&admin.connect()?.call(Method::POST, "/keys", &new).await?)
+            let made = admin.connect()?.call(Method::POST, "/keys", &new).await?;
+            if shares_staff_tenant {
+                screen::complain(&format!(
+                    "warning: this key is in the tenant `{DEFAULT_TENANT}`, so it can read and cancel the staff's orders. \
+                     Give each customer a tenant with --tenant NAME"
+                ));
+            }
+            admin.print_new(&made)
         }
         Action::List(admin) => {
             let keys = list(&admin.connect()?).await?;

@@ -136,6 +136,11 @@ impl Backup {
         &self.header.services
     }
 
+    /// Whether it has format 1.
+    pub(super) fn is_keys_only(&self) -> bool {
+        self.header.dronedispatch_backup == KEYS_ONLY
+    }
+
     /// Reads it again from its start. Readers share their position, so only one can be used at a time.
     pub(super) fn read(&self) -> anyhow::Result<Reader<'_>> {
         Ok(Reader::open(&self.file)?.0)

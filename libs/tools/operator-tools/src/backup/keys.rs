@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use access::REVISION;
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use domain::delivery::{DeliveryStatus, OpenEntry};
 use domain::keys;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -30,6 +30,14 @@ struct Mark {
     #[serde(default)]
     done: usize,
 }
+
+/// The KV has this key, and no restore is under way.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the KV has the key {0:?}; expected an empty one. Start only the KV, with empty disks: \
+     `dronedispatch --kv-only`, or `docker compose up -d kvfront`"
+)]
+pub(super) struct NotEmpty(String);
 
 pub(super) struct KvRestore {
     kv: Kv,
@@ -130,10 +138,7 @@ async fn check_empty(kv: &Kv) -> anyhow::Result<()> {
     while let Some(after) = next {
         let page = with_retries(|| kv.scan::<IgnoredAny>("", Some(&after), MAX_SCAN_LIMIT, false)).await?;
         if let Some(key) = page.items.iter().map(key_of).find(|key| !is_access_key(key)) {
-            bail!(
-                "the KV has the key {key:?}; expected an empty one. Start only the KV, with empty disks: \
-                 `dronedispatch --kv-only`, or `docker compose up -d kvfront`"
-            );
+            return Err(NotEmpty(key.to_owned()).into());
         }
         next = page.next;
     }

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
 use http_client::Credentials;
 use kv_client::{Kv, KvError, Options};
 use service::auth::ClientArgs;
@@ -32,6 +32,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+const CREDENTIALS_ADVICE: &str = "`backup` and `restore` need an API_KEY with the role `admin`, or the installation's secret \
+    (SECRET_FILE, or `secret` in --data-dir). If API_KEY is set, it takes precedence over the secret";
 
 /// The settings of both commands.
 #[derive(Debug, clap::Args)]
@@ -141,10 +143,30 @@ pub fn restore(args: &Args) -> ExitCode {
 fn interruptible(work: impl Future<Output = anyhow::Result<()>>, interrupted: &'static str) -> ExitCode {
     let done = run(async |shutdown| {
         let token = shutdown.token();
-        token.run_until_cancelled(Box::pin(work)).await.context(interrupted)??;
+        let result = token.run_until_cancelled(Box::pin(work)).await.context(interrupted)?;
+        result.map_err(with_advice)?;
         Ok(0)
     });
     ended(done, 1)
+}
+
+/// Says which credentials are needed, if they are the cause.
+fn with_advice(error: anyhow::Error) -> anyhow::Error {
+    if error.chain().any(is_denied) {
+        anyhow!("{error:#}. {CREDENTIALS_ADVICE}")
+    } else {
+        error
+    }
+}
+
+/// Whether the KV or a service has responded with 401 or 403.
+fn is_denied(error: &(dyn std::error::Error + 'static)) -> bool {
+    let status = match (error.downcast_ref(), error.downcast_ref()) {
+        (Some(KvError::Rejected { status, .. }), _) => *status,
+        (_, Some(snapshot::client::Error::Rejected { status, .. })) => status.as_u16(),
+        _ => return false,
+    };
+    matches!(status, 401 | 403)
 }
 
 /// An error after which a call may be worth repeating.

@@ -5,22 +5,25 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use http_client::{Options, Response, StatusCode};
 use kv_client::KvError;
 use serde::Deserialize;
+use service::settings::switch;
 use snapshot::Service;
 use snapshot::client::Client;
 use snapshot::protocol::{Begin, Finish, Rows};
 
 use super::file::{Backup, Entry, ServicePage};
-use super::keys::KvRestore;
+use super::keys::{KvRestore, NotEmpty};
 use super::streams::open_input;
 use super::{Args, Part, Progress, REQUEST_TIMEOUT, with_retries};
 use crate::screen;
 
 const HOW_TO_START: &str =
     "start it with FOR_RESTORE=1, as `dronedispatch --kv-only` does, or leave it out with `--parts`";
+const IS_OPEN: &str = "the backup is of a closed installation, and this one is open to everybody. Start it with --secure or \
+    SECURE=1, and with the secret of the saved installation";
 
 /// The parts that will be written.
 struct Plan {
@@ -54,7 +57,10 @@ impl Plan {
     async fn check(args: &Args) -> anyhow::Result<Self> {
         let backup = Backup::verify(open_input(&args.file).await?)?;
         let kv = if args.includes(Part::Kv) {
-            Some(KvRestore::check(args.connect().await?, backup.trailer).await?)
+            let kv = KvRestore::check(args.connect().await?, backup.trailer).await;
+            let kv = kv.map_err(|error| with_other_parts(error, &backup))?;
+            check_stays_closed(args, &backup).await?;
+            Some(kv)
         } else {
             None
         };
@@ -125,6 +131,35 @@ impl Plan {
     }
 }
 
+/// Names the parts that can be restored beside a KV that has data.
+fn with_other_parts(error: anyhow::Error, backup: &Backup) -> anyhow::Error {
+    let parts: Vec<_> = backup.services().keys().map(ToString::to_string).collect();
+    if parts.is_empty() || !error.is::<NotEmpty>() {
+        return error;
+    }
+    anyhow!(
+        "{error}. If the KV is restored already, restore the rest with `--parts {}`",
+        parts.join(",")
+    )
+}
+
+/// Rejects the backup of a closed installation if this one is open, unless `SECURE=0` asks for that.
+async fn check_stays_closed(args: &Args, backup: &Backup) -> anyhow::Result<()> {
+    let is_open_wanted = std::env::var("SECURE").is_ok_and(|text| switch(&text) == Ok(false));
+    // Existing scripts restore format 1 without `SECURE=0`, so it only gets the warning of `check_api_keys`.
+    if !backup.contents.is_closed || backup.is_keys_only() || is_open_wanted {
+        return Ok(());
+    }
+    let response = request_keys(args)
+        .await
+        .context("cannot tell whether this installation is closed")?;
+    ensure!(
+        response.status() != StatusCode::NOT_FOUND,
+        "{IS_OPEN}. To serve its data without keys, set SECURE=0 for `restore`"
+    );
+    Ok(())
+}
+
 /// The client of a service that is ready for its rows; `None` if an earlier run has restored them.
 async fn check_service(
     args: &Args,
@@ -173,16 +208,9 @@ async fn check_api_keys(args: &Args, backup: &Backup) -> anyhow::Result<()> {
     if !backup.contents.is_closed {
         return Ok(());
     }
-    let urls = args.kv_url()?;
-    let options = Options::new(REQUEST_TIMEOUT, REQUEST_TIMEOUT);
-    let client = http_client::Client::new(&args.credentials(&urls)?, options);
     let unchecked = "the restored API keys could not be checked";
-    let response = with_retries(|| list_keys(&client, &urls)).await.context(unchecked)?;
-    ensure!(
-        response.status() != StatusCode::NOT_FOUND,
-        "the backup is of a closed installation, and this one is open to everybody. Start it with --secure or SECURE=1, and with \
-         the secret of the saved installation"
-    );
+    let response = request_keys(args).await.context(unchecked)?;
+    ensure!(response.status() != StatusCode::NOT_FOUND, IS_OPEN);
     let keys: Keys = response.success().context(unchecked)?.json().await.context(unchecked)?;
     ensure!(
         restored.is_empty() || keys.items.iter().any(|key| restored.contains(&key.id)),
@@ -190,6 +218,14 @@ async fn check_api_keys(args: &Args, backup: &Backup) -> anyhow::Result<()> {
          are rejected. Restart it with the secret of the saved installation (SECRET, or `secret` in the data folder), or make new keys"
     );
     Ok(())
+}
+
+/// Sends `GET /keys`, to which an open installation responds with 404.
+async fn request_keys(args: &Args) -> anyhow::Result<Response> {
+    let urls = args.kv_url()?;
+    let options = Options::new(REQUEST_TIMEOUT, REQUEST_TIMEOUT);
+    let client = http_client::Client::new(&args.credentials(&urls)?, options);
+    Ok(with_retries(|| list_keys(&client, &urls)).await?)
 }
 
 /// The response of the first kvfront that can read the API keys.

@@ -7,7 +7,7 @@ use snapshot::Service;
 use snapshot::client::Client;
 use snapshot::protocol::Status;
 
-use super::{Args, Part};
+use super::{Args, CREDENTIALS_ADVICE, Part, is_denied};
 use crate::ports::{self, Port};
 
 impl Args {
@@ -19,16 +19,24 @@ impl Args {
 
     /// The service at the first URL where it responds. The error says what happened at each.
     pub(super) async fn find(&self, service: Service) -> anyhow::Result<(Client, Status)> {
-        let mut failures = Vec::new();
+        let (mut failures, mut was_denied) = (Vec::new(), false);
         for url in self.urls(service) {
             let client = Client::new(service, &url, &self.credentials(&url)?);
             match client.status().await {
                 Ok(status) => return Ok((client, status)),
-                Err(error) => failures.push(format!("{}: {error}", hide_passwords(&url))),
+                Err(error) => {
+                    was_denied |= is_denied(&error);
+                    failures.push(format!("{}: {error}", hide_passwords(&url)));
+                }
             }
         }
         Err(if failures.is_empty() {
             anyhow!("the address of the {service} service is not known; set LB_URL (--lb-url) or --{service}-url")
+        } else if was_denied {
+            anyhow!(
+                "the {service} service denies access ({}). {CREDENTIALS_ADVICE}",
+                failures.join("; ")
+            )
         } else {
             anyhow!("the {service} service was not found ({})", failures.join("; "))
         })
