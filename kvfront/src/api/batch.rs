@@ -10,11 +10,11 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, StreamExt};
 use kv_api::{Operation, ReceivedBatch, ReceivedOp, write_open_item};
-use kv_http::Checks;
+use kv_http::{CheckedJson, Checks};
 use serde::Serialize;
 use serde_json::{Value, json};
 use service::auth::Principal;
-use service::http::{ApiError, Json};
+use service::http::ApiError;
 
 use super::Api;
 use super::request_headers::RequestHeaders;
@@ -39,7 +39,7 @@ pub(super) async fn batch(
     principal: Principal,
     headers: RequestHeaders,
     checks: Checks,
-    Json(body): Json<ReceivedBatch>,
+    CheckedJson(body): CheckedJson<ReceivedBatch>,
 ) -> Result<Response, ApiError> {
     headers.check_batch()?;
     let ops = body.ops.len();

@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kv_api::{CasAnswer, CasRequest, ConsistencyQuery, DeleteQuery, ExportPage, PutBody, ScanQuery, write_open_item};
-use kv_http::{Call, Checks, NoBody, etag, precondition_failed};
+use kv_http::{Call, CheckedJson, Checks, NoBody, etag, precondition_failed};
 use register::proposer::Consistency;
 use service::auth::Principal;
 use service::http::{ApiError, Json, Query};
@@ -87,7 +87,7 @@ pub(super) async fn put_key(
     Query(query): Query<ConsistencyQuery>,
     headers: RequestHeaders,
     checks: Checks,
-    Json(body): Json<PutBody>,
+    CheckedJson(body): CheckedJson<PutBody>,
 ) -> Result<Response, ApiError> {
     rights::check(&principal, &key, Action::Write(&body.value))?;
     let precondition = checks.conditional(Call::Put)?;
@@ -130,7 +130,7 @@ pub(super) async fn cas(
     principal: Principal,
     headers: RequestHeaders,
     checks: Checks,
-    Json(body): Json<CasRequest>,
+    CheckedJson(body): CheckedJson<CasRequest>,
 ) -> Result<Json<CasAnswer>, ApiError> {
     rights::check(&principal, &body.key, Action::Write(&body.new))?;
     let attempt = headers.attempt(&api.ops)?;

@@ -200,6 +200,10 @@ async fn a_limit_that_would_be_ignored_rejects_the_request() {
         ("PUT /kv/k", Some(("If-None-Match", "\"*\"")), put, "If-None-Match"),
         ("PUT /kv/k", Some(("If-None-Match", "*, \"a\"")), put, "If-None-Match"),
         ("PUT /kv/k", Some(("If-Unmodified-Since", date)), put, "if-unmodified-since"),
+        ("PUT /kv/k?acquire=x", None, put, "acquire"),
+        ("PUT /kv/k?release=x", None, put, "release"),
+        ("DELETE /kv/k", None, r#"{"options":{"cas":1}}"#, "options.cas"),
+        ("POST /lock/acquire/k", None, r#"{"options":{"ttl_sec":5}}"#, "options.ttl_sec"),
         ("DELETE /kv/k?verison=1", None, "", "verison"),
         ("DELETE /kv/k", None, r#"{"fence":1}"#, "fence"),
         ("POST /kv/cas", None, r#"{"key":"k","expected":5,"new":1}"#, "expected"),
@@ -225,6 +229,40 @@ async fn a_limit_that_would_be_ignored_rejects_the_request() {
     }
     assert_eq!(cluster.client.get("/watch?key=a").await.0, 400);
     assert_eq!(cluster.client.post("/lock/acquire/k", Value::Null).await.1["ok"], true);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_limit_inside_an_unknown_field_rejects_the_request() {
+    let cluster = Cluster::start().await;
+    let client = &cluster.client;
+    #[rustfmt::skip]
+    let cases = [
+        ("PUT /kv/k", r#"{"value":2,"options":{"cas":0}}"#, "options.cas"),
+        ("PUT /kv/k", r#"{"value":2,"options": {"ttl_sec":5}}"#, "options.ttl_sec"),
+        ("POST /kv/cas", r#"{"key":"k","new":1,"with":[{"a":{"fence":1}}]}"#, "with[0].a.fence"),
+        ("POST /kv/batch", r#"{"ops":[{"op":"put","key":"k","value":1}],"options":{"ordered":true}}"#, "options.ordered"),
+        ("POST /kv/batch", r#"{"ops":[{"op":"put","key":"k","value":1,"opts":{"nx":true}}]}"#, "ops[0].opts.nx"),
+    ];
+    for (line, body, field) in cases {
+        let response = send(client, line, &[], body).await;
+        assert_eq!(response.status, 400, "{line} {body}: {response:?}");
+        assert_eq!(response.json()["field"], field);
+    }
+    assert_eq!(client.value("k").await, None);
+    let harmless = r#"{"value":{"ttl":1},"options":{"note":1,"cas":null}}"#;
+    assert_eq!(send(client, "PUT /kv/k?value=1", &[], harmless).await.status, 200);
+    assert_eq!(client.value("k").await, Some(json!({"ttl": 1})));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renewal_without_a_token_says_so() {
+    let cluster = Cluster::start().await;
+    for client in &both_servers(&cluster) {
+        let response = send(client, "POST /lock/renew/k?ttl_sec=5", &[], "").await;
+        assert_eq!(response.status, 422, "{response:?}");
+        assert_eq!(response.json()["field"], "token");
+        assert!(response.text.contains("token is missing"), "{response:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,6 +8,9 @@ use kv_api::{AcquireQuery, RawValue, ReleaseQuery, RenewQuery};
 use serde::de::DeserializeOwned;
 use service::http::{ApiError, Query, Warnings, body_text, packed};
 
+use crate::limits::Call;
+use crate::wrappers::Search;
+
 /// Notes the fields of a JSON or form body as unknown, so that [`crate::Checks`] rejects an option that was sent there.
 #[derive(Debug, Clone, Copy)]
 pub struct NoBody;
@@ -17,7 +20,14 @@ impl<S: Send + Sync> FromRequest<S> for NoBody {
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
         let warnings = Warnings::of(request.extensions());
-        for (name, _) in fields(request, &warnings).await? {
+        let call = if request.method().is_safe() {
+            Call::List
+        } else {
+            Call::Delete
+        };
+        let mut search = Search::default();
+        for (name, value) in fields(request, &warnings).await? {
+            search.field(call, &name, &value)?;
             warnings.unknown("", &name, &[]);
         }
         Ok(Self)
@@ -28,18 +38,23 @@ impl<S: Send + Sync> FromRequest<S> for NoBody {
 pub trait LockOptions: DeserializeOwned + Send {
     /// Their names.
     const NAMES: &[&str];
+    /// The call.
+    const CALL: Call;
 }
 
 impl LockOptions for AcquireQuery {
     const NAMES: &[&str] = &["ttl_sec", "owner"];
+    const CALL: Call = Call::Acquire;
 }
 
 impl LockOptions for RenewQuery {
     const NAMES: &[&str] = &["token", "ttl_sec"];
+    const CALL: Call = Call::Renew;
 }
 
 impl LockOptions for ReleaseQuery {
     const NAMES: &[&str] = &["token"];
+    const CALL: Call = Call::Release;
 }
 
 /// Options from the query and from a JSON or form body, where the senders of a POST often put them. Two values for one option give 422.
@@ -56,8 +71,17 @@ impl<T: LockOptions, S: Send + Sync> FromRequest<S> for QueryOrBody<T> {
             .await?
             .into_iter()
             .partition(|(name, _)| T::NAMES.contains(&name.as_str()));
-        for (name, _) in unknown {
+        let mut search = Search::default();
+        for (name, value) in unknown {
+            search.field(T::CALL, &name, &value)?;
             warnings.unknown("", &name, T::NAMES);
+        }
+        if T::CALL == Call::Renew {
+            let mut query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+            if !query.any(|(name, _)| name == "token") && !options.iter().any(|(name, _)| name == "token") {
+                let detail = "token is missing; a renewal needs the token that acquiring the lock returned";
+                return Err(ApiError::invalid(detail).with("field", "token"));
+            }
         }
         let (mut parts, ()) = Request::new(()).into_parts();
         parts.uri = if options.is_empty() {

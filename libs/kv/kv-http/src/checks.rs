@@ -13,7 +13,7 @@ use crate::limits::Call;
 use crate::preconditions::{self, MATCH, NONE_MATCH};
 
 /// Most distinct unknown fields in the operations of a batch. Each is compared with all known names.
-const IGNORED_NAMES_MAX: usize = 1_000;
+pub(crate) const IGNORED_NAMES_MAX: usize = 1_000;
 
 /// The fields of an item that look like limits of a put, and the real limits.
 const ITEM_FIELDS: [(&str, &str); 2] = [("version", MATCH), ("expires_at_ms", "ttl_sec")];
@@ -132,7 +132,7 @@ impl Checks {
     }
 }
 
-fn ignored_limit(path: &str, usage: &str) -> ApiError {
+pub(crate) fn ignored_limit(path: &str, usage: &str) -> ApiError {
     /// Most characters of a name that an error repeats.
     const SHOWN_CHARS: usize = 100;
     let path: String = path.chars().take(SHOWN_CHARS).collect();

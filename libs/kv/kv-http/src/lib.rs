@@ -7,8 +7,10 @@ mod body;
 mod checks;
 mod limits;
 mod preconditions;
+mod wrappers;
 
 pub use body::{LockOptions, NoBody, QueryOrBody};
 pub use checks::Checks;
 pub use limits::Call;
 pub use preconditions::{VERSION_AND_PRECONDITION, etag, precondition_failed};
+pub use wrappers::{ChangeBody, CheckedJson};

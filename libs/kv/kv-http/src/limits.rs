@@ -50,6 +50,9 @@ const PREFIX: Limit = Limit {
     synonyms: &["key", "keys", "keyprefix", "startswith", "match", "pattern", "filter"],
 };
 
+/// Consul's conditions on a write. They must be the whole name: `release_date` is none.
+const LOCK_CONDITIONS: [&str; 2] = ["acquire", "release"];
+
 impl Limit {
     fn is_named(&self, name: &str) -> bool {
         let is_synonym = |other: &&str| name == *other || other.len() > SHORT_SYNONYM_CHARS && name.starts_with(other);
@@ -114,7 +117,8 @@ impl Call {
         };
         let letters = name.chars().filter(|letter| letter.is_alphanumeric());
         let name: String = letters.take(NAME_MAX_CHARS).flat_map(char::to_lowercase).collect();
-        limits.iter().any(|limit| limit.is_named(&name))
+        let is_write = matches!(self, Self::Put | Self::Cas | Self::Delete | Self::Batch);
+        is_write && LOCK_CONDITIONS.contains(&name.as_str()) || limits.iter().any(|limit| limit.is_named(&name))
     }
 
     /// How the call can be limited.
@@ -144,6 +148,7 @@ mod tests {
                 Call::Put,
                 "ttl TTL ttlSec ttl_ms ttl_seconds tll_sec expires_in EX fense fencing_token version ifMatch nx",
             ),
+            (Call::Put, "acquire release"),
             (Call::Cas, "odl old_value verison ver expected prevValue"),
             (Call::Batch, "orderd order Atomic atomically transactional"),
             (Call::Release, "tokn owner"),
@@ -157,7 +162,7 @@ mod tests {
 
     #[test]
     fn other_names_are_not() {
-        let names = "_ t ts id op new value extra force nonce since session comment tag time type verbose pretty limt";
+        let names = "_ t ts id op new value extra force nonce since session comment tag time type verbose pretty limt release_date";
         for call in [Call::Put, Call::Batch, Call::Acquire, Call::Release, Call::List] {
             for name in names.split(' ') {
                 assert!(!call.is_limit(name), "{call:?} {name}");
