@@ -117,7 +117,12 @@ fn operation() -> Value {
         properties["op"] = json!({"const": name});
         properties["key"] = key();
         properties["request_id"] = request_id();
-        object(&[&["op", "key"], required].concat(), properties)
+        // A field of another operation may be a condition or an expiry, which this one would ignore.
+        let of_others = ["value", "old", "new", "version", "ttl_sec", "fence", "owner", "token"].into_iter();
+        let of_others: Vec<&str> = of_others.filter(|field| properties.get(field).is_none()).collect();
+        let mut schema = object(&[&["op", "key"], required].concat(), properties);
+        schema["propertyNames"] = json!({"not": {"enum": of_others}});
+        schema
     };
     let name = json!({"type": ["string", "null"], "maxLength": MAX_OWNER_BYTES});
     let version = or_null(version());

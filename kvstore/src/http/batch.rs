@@ -8,6 +8,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kv_api::{CasAnswer, Item, LockAnswer, OkAnswer, Operation, PutAnswer, ReceivedBatch};
+use kv_http::CheckedJson;
 use serde::Serialize;
 use serde_json::Value;
 use service::http::{ApiError, Json, detached};
@@ -67,7 +68,7 @@ impl From<ApiError> for OpResult {
 pub(super) async fn batch(
     State(node): State<Arc<Node>>,
     NodeChecks(checks): NodeChecks,
-    Json(body): Json<ReceivedBatch>,
+    CheckedJson(body): CheckedJson<ReceivedBatch>,
 ) -> Result<Json<Results>, ApiError> {
     let count = body.ops.len();
     if count > kv_api::MAX_BATCH_OPS {

@@ -8,7 +8,7 @@ use kv_api::{
     AcquireQuery, CasAnswer, CasRequest, DeleteQuery, Item, LockAnswer, OkAnswer, PutAnswer, PutBody, ReleaseQuery,
     RenewQuery, ScanAnswer, ScanQuery,
 };
-use kv_http::{Call, Checks, NoBody, QueryOrBody};
+use kv_http::{Call, CheckedJson, Checks, NoBody, QueryOrBody};
 use service::http::{ApiError, Json, Query};
 
 use super::{broken_rule, ops};
@@ -63,7 +63,7 @@ pub(super) async fn put(
     State(node): SharedNode,
     InPath(key): InPath,
     NodeChecks(checks): NodeChecks,
-    Json(body): Json<PutBody>,
+    CheckedJson(body): CheckedJson<PutBody>,
 ) -> Answer<PutAnswer> {
     let precondition = checks.conditional(Call::Put)?;
     ops::put(&node, &key, body, precondition).await.map(Json)
@@ -85,7 +85,7 @@ pub(super) async fn delete(
 pub(super) async fn cas(
     State(node): SharedNode,
     NodeChecks(checks): NodeChecks,
-    Json(body): Json<CasRequest>,
+    CheckedJson(body): CheckedJson<CasRequest>,
 ) -> Answer<CasAnswer> {
     checks.unconditional(Call::Cas)?;
     ops::cas(&node, body).await.map(Json)

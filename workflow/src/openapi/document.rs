@@ -198,16 +198,16 @@ fn schemas() -> Value {
     let step = json!({"type": "object", "required": ["id"], "properties": {
         "id": {"type": "string", "maxLength": 100, "pattern": "^[A-Za-z0-9_]+$"},
         "type": {"enum": ["service_call", "wait", "event_wait", "human_task", null]},
-        "service": name(),
-        "action": {"type": "string", "examples": ["POST deliveries"]},
+        "service": {"anyOf": [name(), {"type": "null"}]},
+        "action": {"type": ["string", "null"], "examples": ["POST deliveries"]},
         "parameters": {},
-        "depends_on": {"type": "array", "items": text()},
+        "depends_on": {"type": ["array", "null"], "items": text()},
     }, "description": "More fields: docs/workflows.md"});
     let example = json!({"id": "hello", "steps": [{"id": "look", "service": "gateway", "action": "GET stats"}]});
     let status = json!({"enum": Status::ALL.map(Status::name)});
     json!({
         "Definition": {"type": "object", "required": ["id", "steps"], "properties": {
-            "id": name(), "version": {"anyOf": [line(50), {"type": ["number", "null"]}]}, "description": text(), "timeout": {"type": ["string", "number", "null"], "examples": ["30d"]},
+            "id": name(), "version": {"anyOf": [line(50), {"type": ["number", "null"]}]}, "description": text_or_null(), "timeout": {"type": ["string", "number", "null"], "examples": ["30d"]},
             "steps": {"type": "array", "minItems": 1, "maxItems": STEPS_MAX, "items": step}, "input": {},
         }, "examples": [example]},
         "Start": {"type": "object", "required": ["workflow_definition_id"], "properties": {
