@@ -90,6 +90,11 @@ impl ApiError {
         self.with_header(RETRY_AFTER, HeaderValue::from(seconds.max(1)))
     }
 
+    /// The path of the field that is wrong, if the error names one.
+    pub(super) fn field(&self) -> Option<&str> {
+        self.extra.get("field")?.as_str()
+    }
+
     /// The body as JSON.
     #[must_use]
     pub fn body(&self) -> Value {

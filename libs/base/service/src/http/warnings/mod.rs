@@ -143,22 +143,21 @@ impl Warnings {
     /// # Errors
     /// 400 with the unknown name and the known one. 400 also if the unknown names are too many to be checked.
     pub fn reject_misspelt(&self, limits: &[&str]) -> Result<(), ApiError> {
-        let unknown = &mut self.notes().unknown;
-        let is_limit = |name: &Unknown| name.nearest.as_deref().is_some_and(|name| limits.contains(&name));
-        let Some(at) = unknown.iter().position(is_limit) else {
+        let unknown = &self.notes().unknown;
+        let is_limit = |name: &&Unknown| name.nearest.as_deref().is_some_and(|name| limits.contains(&name));
+        let Some(misspelt) = unknown.iter().find(is_limit) else {
             if unknown.len() > UNKNOWN_MAX {
                 let detail = format!("the request has more than {UNKNOWN_MAX} unknown fields or parameters");
                 return Err(ApiError::malformed(detail));
             }
             return Ok(());
         };
-        let misspelt = unknown.remove(at);
         let detail = format!(
             "{}; did you mean {:?}? Ignoring it would widen the request's effect, so nothing was done",
             misspelt.title(),
             misspelt.nearest.as_deref().unwrap_or_default()
         );
-        Err(ApiError::malformed(detail).with("field", misspelt.path))
+        Err(ApiError::malformed(detail).with("field", misspelt.path.as_str()))
     }
 
     /// The paths of the unknown fields and parameters so far, such as `options.destinations`. A field that repeats in the items
@@ -219,6 +218,14 @@ impl Warnings {
             if has_unread_body {
                 self.add("the request body is ignored; this route takes none");
             }
+        }
+        // The name that caused a rejection was not ignored.
+        if let Some(field) = response.extensions().get::<ApiError>().and_then(ApiError::field) {
+            let is_cause = |name: &Unknown| {
+                let rest = field.strip_prefix(&name.path);
+                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+            };
+            self.notes().unknown.retain(|name| !is_cause(name));
         }
         let texts = self.texts();
         if texts.is_empty() {
