@@ -141,7 +141,8 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1, help="seed of the generated requests [1]")
     arguments = parser.parse_args()
     checks = Checks("api")
-    system = running_system(checks, LOG, "/events", "none", {"ACCESS_LOG": "text"})
+    # Generated destinations may belong to customers, and their receiver is on this machine.
+    system = running_system(checks, LOG, "/events", "none", {"ACCESS_LOG": "text", "ALLOW_NETS": "127.0.0.1/32"})
     with contextlib.nullcontext(arguments.url) if arguments.url else system as lb:
         event_stream(checks, lb)
         generated_requests(checks, "gateway", lb, arguments.seed)

@@ -154,7 +154,7 @@ def check_audit(checks, system):
     wait_for(lambda: "192.0.2.7" in (log := str(read())) and log.count("audited-1") == 2, PATIENCE_SEC)
     entries = read()
     events = {entry["event"] for entry in entries}
-    checks.check("the audit log has each kind of event", events == {"key_created", "key_rotated", "key_revoked", "login", "change", "refused"}, events)
+    checks.check("the audit log has each kind of event", events == {"key_created", "key_rotated", "key_revoked", "login", "change", "refused", "backup"}, events)
     got = [(entry["who"], entry["from"], entry["what"], entry["status"]) for entry in entries if entry["request_id"] == "audited-1"]
     checks.check("an entry says who, what, and the true address", got == [("night shift", "127.0.0.1", "DELETE /deliveries/audited", 404)] * 2, got)
     got = [entry for entry in entries if entry["from"] == "192.0.2.7"]
