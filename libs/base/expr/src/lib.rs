@@ -8,7 +8,7 @@
 //! - They, `sort`, `min` and `max` order RFC 3339 times with a zone as times.
 //! - A number that is only passed on keeps its text (see [`Json`]).
 //!
-//! Whoever may write an expression must not be able to stop the process with it, so stack, memory and time are limited whatever the
+//! An expression must not be able to stop the process, so stack, memory and time are limited whatever the
 //! expression and the data are. minijinja's fuel alone does not do that: it counts neither nested nor lazy values, and its compiler
 //! recurses and folds constants without a limit. So minijinja parses (`syntax`) and supplies operators and filters, while `evaluate`
 //! walks the tree and charges a budget before each operation.

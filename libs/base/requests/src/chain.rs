@@ -1,6 +1,6 @@
 //! Chains: a workflow or a webhook causes a request to one of our own services, which causes the next one.
 //!
-//! Every call of a step and every webhook carries its [`Chain`] in the header [`HEADER`], and whoever stores work because of such
+//! Every call of a step and every webhook carries its [`Chain`] in the header [`HEADER`], and a service that stores work for such
 //! a request stores the chain with it. So a loop is recognised whichever way it takes. This module bounds a chain's length. The
 //! workflow service also bounds its size, by counting the workflows with the same [`Chain::origin`].
 

@@ -54,7 +54,7 @@ impl Authority {
         })
     }
 
-    /// Replaces whom `config` trusts.
+    /// Replaces the certificate authorities that `config` trusts.
     pub(super) fn apply_to(self, config: &mut ClientConfig) {
         let verifier = Verifier {
             authority: self,
