@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use http::StatusCode;
+use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
@@ -44,7 +45,8 @@ pub struct Heartbeat {
 }
 
 /// The state of one check in `/ready`.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct CheckReport {
     /// Whether it succeeded recently enough.
     pub ok: bool,
@@ -55,11 +57,13 @@ pub struct CheckReport {
 }
 
 /// The body of `/ready`.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Readiness {
     /// `ready`, `not ready` or `stopping`.
+    #[schemars(extend("enum" = ["ready", "not ready", "stopping"]))]
     pub status: &'static str,
-    /// A line per check.
+    /// The checks by name. With `SECURE=1`, only the roles `metrics` and `admin` get them.
+    #[schemars(skip_serializing_if = "BTreeMap::is_empty")]
     pub checks: BTreeMap<&'static str, CheckReport>,
 }
 
@@ -73,10 +77,15 @@ impl Readiness {
     /// The body of `/ready`. The checks are included only if `with_checks` is set, because their errors name addresses and files.
     #[must_use]
     pub fn json(&self, with_checks: bool) -> String {
+        #[derive(Serialize)]
+        struct Summary {
+            status: &'static str,
+        }
+
         if with_checks {
             serde_json::to_string(self).unwrap_or_default()
         } else {
-            serde_json::json!({ "status": self.status }).to_string()
+            serde_json::to_string(&Summary { status: self.status }).unwrap_or_default()
         }
     }
 

@@ -13,17 +13,18 @@ use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::StatusCode;
-use http::header::CONTENT_TYPE;
 use tokio::runtime::Handle;
 
 use super::error::ApiError;
 use super::measured::{RequestMetrics, Route, died, label_of};
+use super::openapi::SERVICE_TAG;
+use super::route::{self, common::Health};
 use super::short_cut::{ShortCut, ShortCuts};
-use super::table::{Rights, Routes};
+use super::table::{Routes, Table};
 use super::traced::Traced;
 use super::warnings::Warnings;
-use crate::auth::{Guard, Principal, Right};
-use crate::metrics::{self, Metrics};
+use crate::auth::{Guard, Right};
+use crate::metrics::Metrics;
 use crate::tasks::Tasks;
 
 /// What every server has around its own routes: `/ready`, `/metrics`, the check of rights, JSON answers for unknown paths and methods,
@@ -60,18 +61,18 @@ impl Server {
 
     /// The router that serves `routes`. With a guard, `GET /rights` lists them.
     pub fn router(self, routes: Routes) -> Router {
-        let mut routes = routes
-            .get("/ready", Right::Public, move |principal| {
-                readiness(self.tasks.clone(), principal)
-            })
-            .get("/metrics", Right::Metrics, move || rendered(self.metrics.clone()));
+        let common = [
+            route::ready("/ready", self.tasks),
+            route::metrics("/metrics", self.metrics),
+        ];
+        let mut routes = routes.group(SERVICE_TAG, common);
         if self.guard.is_some() {
-            let table = Arc::new(routes.rights.json());
+            let table = Arc::new(routes.table.rights());
             routes = routes.get("/rights", Right::Admin, move || std::future::ready(axum::Json(table)));
         }
         let checks = Arc::new(Checks {
             requests: self.requests,
-            rights: routes.rights,
+            table: routes.table,
             guard: self.guard,
         });
         routes
@@ -91,7 +92,7 @@ impl Server {
     pub fn with_short_cuts(self, routes: Routes, short_cuts: Vec<ShortCut>) -> ShortCuts {
         let guarded = |short_cut: ShortCut| match &self.guard {
             Some(guard) => {
-                let right = routes.rights.of(&short_cut.method, short_cut.route);
+                let right = routes.table.right_of(&short_cut.method, short_cut.route);
                 short_cut.guarded(Arc::clone(guard), right)
             }
             None => short_cut,
@@ -105,7 +106,7 @@ impl Server {
 /// What each request passes between the router and its handler.
 struct Checks {
     requests: RequestMetrics,
-    rights: Rights,
+    table: Table,
     guard: Option<Arc<dyn Guard>>,
 }
 
@@ -121,7 +122,9 @@ impl Checks {
             let Some(guard) = self.guard.clone() else {
                 return next.run(request).await;
             };
-            let right = matched.map_or(Right::AnyKey, |route| self.rights.of(request.method(), route.as_str()));
+            let right = matched.map_or(Right::AnyKey, |route| {
+                self.table.right_of(request.method(), route.as_str())
+            });
             guard
                 .protect(right, request, Box::new(|request| Box::pin(next.run(request))))
                 .await
@@ -157,19 +160,7 @@ pub fn with_measured_routes(
 
 /// What `/health` answers, unless a service has more to say.
 pub async fn health() -> Response {
-    axum::Json(serde_json::json!({"status": "ok"})).into_response()
-}
-
-/// What `/ready` answers: the state of each check, with 503 unless all of them succeed.
-pub async fn readiness(tasks: Tasks, principal: Principal) -> Response {
-    let readiness = tasks.readiness();
-    let body = readiness.json(principal.may(Right::Metrics));
-    (readiness.status_code(), [(CONTENT_TYPE, "application/json")], body).into_response()
-}
-
-/// What `/metrics` answers.
-pub async fn rendered(metrics: Metrics) -> Response {
-    ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], metrics.render()).into_response()
+    axum::Json(Health::OK).into_response()
 }
 
 /// Runs `work` to its end even if the client disconnects, because a half-finished write is worse than an unread answer.

@@ -1,19 +1,21 @@
-//! A server's table of routes. Each is declared with the right that it needs.
+//! A server's table of routes. Each is declared with the right that it needs, and with its description.
 
 use axum::Router;
 use axum::handler::Handler;
-use axum::routing::{self, MethodRouter};
+use axum::routing;
 use http::Method;
-use serde_json::{Value, json};
+use serde::Serialize;
 
-use crate::auth::Right;
+use super::route::spec::Entry;
+use super::route::{Route, undescribed};
+use crate::auth::{Right, Role};
 
 /// Routes with their rights. [`super::Server`] serves them.
 #[derive(Clone)]
 #[must_use]
 pub struct Routes<S = ()> {
     pub(super) router: Router<S>,
-    pub(super) rights: Rights,
+    pub(super) table: Table,
 }
 
 impl<S> std::fmt::Debug for Routes<S> {
@@ -22,15 +24,29 @@ impl<S> std::fmt::Debug for Routes<S> {
     }
 }
 
-/// The method, the path and the right of each route.
+/// The rights and descriptions of routes, without their handlers.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Rights(Vec<(Method, String, Right)>);
+pub struct Table(pub(super) Vec<Entry>);
+
+/// The body of `GET /rights`.
+#[derive(Serialize)]
+pub(super) struct RightList {
+    items: Vec<RouteRight>,
+}
+
+#[derive(Serialize)]
+struct RouteRight {
+    method: String,
+    path: String,
+    public: bool,
+    roles: Vec<Role>,
+}
 
 impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
     fn default() -> Self {
         Self {
             router: Router::new(),
-            rights: Rights::default(),
+            table: Table::default(),
         }
     }
 }
@@ -41,42 +57,72 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
         Self::default()
     }
 
-    /// Adds a route for `GET` and `HEAD`.
+    /// Adds described routes. The OpenAPI document lists them under `tag`.
+    pub fn group(self, tag: &str, routes: impl IntoIterator<Item = Route<S>>) -> Self {
+        routes.into_iter().fold(self, |routes, mut route| {
+            tag.clone_into(&mut route.entry.spec.tag);
+            routes.add(route)
+        })
+    }
+
+    /// Adds a route for `GET` and `HEAD`. Like those of the next three methods, it has no description.
     pub fn get<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(Method::GET, path, right, routing::get(handler))
+        self.add(undescribed(Method::GET, path, right, routing::get(handler)))
     }
 
     /// Adds a route for `POST`.
     pub fn post<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(Method::POST, path, right, routing::post(handler))
+        self.add(undescribed(Method::POST, path, right, routing::post(handler)))
     }
 
     /// Adds a route for `PUT`.
     pub fn put<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(Method::PUT, path, right, routing::put(handler))
+        self.add(undescribed(Method::PUT, path, right, routing::put(handler)))
     }
 
     /// Adds a route for `DELETE`.
     pub fn delete<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(Method::DELETE, path, right, routing::delete(handler))
+        self.add(undescribed(Method::DELETE, path, right, routing::delete(handler)))
     }
 
-    fn add(mut self, method: Method, path: &str, right: Right, handler: MethodRouter<S>) -> Self {
-        self.rights.0.push((method, path.to_owned(), right));
-        self.layered(|router| router.route(path, handler))
+    fn add(mut self, Route { entry, handler }: Route<S>) -> Self {
+        self.router = self.router.route(&entry.path, handler);
+        self.table.0.push(entry);
+        self
     }
 
     /// Adds other routes.
     pub fn merge(mut self, other: Self) -> Self {
-        self.rights.0.extend(other.rights.0);
+        self.table.0.extend(other.table.0);
         self.layered(|router| router.merge(other.router))
     }
 
     /// Adds other routes below `prefix`.
     pub fn nest(mut self, prefix: &str, other: Self) -> Self {
-        let below = |(method, path, right)| (method, format!("{prefix}{path}"), right);
-        self.rights.0.extend(other.rights.0.into_iter().map(below));
+        let other = other.each(|entry| entry.path.insert_str(0, prefix));
+        self.table.0.extend(other.table.0);
         self.layered(|router| router.nest(prefix, other.router))
+    }
+
+    /// Leaves the routes so far out of the OpenAPI document.
+    pub fn hidden(self) -> Self {
+        self.each(|entry| entry.spec.is_hidden = true)
+    }
+
+    /// Appends `suffix` to the operation ids so far, for routes that are served under a second prefix.
+    pub fn id_suffix(self, suffix: &str) -> Self {
+        self.each(|entry| entry.spec.id += suffix)
+    }
+
+    fn each(mut self, change: impl FnMut(&mut Entry)) -> Self {
+        self.table.0.iter_mut().for_each(change);
+        self
+    }
+
+    /// What an OpenAPI document is derived from.
+    #[must_use]
+    pub fn table(&self) -> Table {
+        self.table.clone()
     }
 
     /// Wraps the routes so far in axum's layers. They run after the right was checked.
@@ -91,22 +137,26 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
     pub fn with_state<T>(self, state: S) -> Routes<T> {
         Routes {
             router: self.router.with_state(state),
-            rights: self.rights,
+            table: self.table,
         }
     }
 }
 
-impl Rights {
+impl Table {
     /// The right of a route. Anything that was not declared is for administrators only.
-    pub(super) fn of(&self, method: &Method, route: &str) -> Right {
+    pub(super) fn right_of(&self, method: &Method, route: &str) -> Right {
         let method = if method == Method::HEAD { &Method::GET } else { method };
-        let found = self.0.iter().find(|(own, path, _)| path == route && own == method);
-        found.map_or(Right::Admin, |(.., right)| *right)
+        let found = self.0.iter().find(|it| it.path == route && it.method == method);
+        found.map_or(Right::Admin, |entry| entry.right)
     }
 
-    /// The answer to `GET /rights`.
-    pub(super) fn json(&self) -> Value {
-        let row = |(method, path, right): &(Method, String, Right)| json!({"method": method.as_str(), "path": path, "public": *right == Right::Public, "roles": right.roles()});
-        json!({"items": self.0.iter().map(row).collect::<Vec<_>>()})
+    pub(super) fn rights(&self) -> RightList {
+        let items = self.0.iter().map(|entry| RouteRight {
+            method: entry.method.to_string(),
+            path: entry.path.clone(),
+            public: entry.right == Right::Public,
+            roles: entry.right.roles(),
+        });
+        RightList { items: items.collect() }
     }
 }

@@ -1,14 +1,18 @@
 //! A document, and the parts that all servers share.
 
+use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use super::fields;
-use super::operation::{self, Operation, response_name};
+use super::derive::{describe, paths_and_schemas};
+use super::operation::{self, response_name};
+use super::schemas::Schemas;
+use super::{SERVICE_TAG, fields};
+use crate::http::route;
+use crate::http::table::{Routes, Table};
+use crate::metrics::Metrics;
+use crate::{Shutdown, Tasks};
 
-/// The tag of the calls that every server has.
-pub const SERVICE_TAG: &str = "service";
-
-/// Errors that any call to any server may return.
+/// Errors that any route to any server may return.
 const ERRORS: [u16; 9] = [400, 401, 403, 408, 414, 421, 431, 500, 503];
 
 /// The general part of a document.
@@ -20,11 +24,11 @@ pub struct About<'a> {
     pub version: &'a str,
     /// What it is for, in a sentence.
     pub summary: &'a str,
-    /// A description that applies to all calls.
+    /// A description that applies to all routes.
     pub description: &'a str,
-    /// Groups of calls, with a description. [`SERVICE_TAG`] is added automatically.
+    /// Groups of routes, with a description. [`SERVICE_TAG`] is added automatically.
     pub tags: &'a [(&'a str, &'a str)],
-    /// Errors that any call may return, in addition to those of every server.
+    /// Errors that any route may return, in addition to those of every server.
     pub errors: &'a [u16],
 }
 
@@ -36,10 +40,28 @@ pub struct Document {
 }
 
 impl Document {
-    /// Builds the document from the server's own paths and schemas. `schemas` need an `Error`, made with [`error`].
+    /// Derives the document from a server's routes. Adds `/ready`, `/metrics`, `/openapi.json`, and the errors that any
+    /// route may return. `E` is the body of errors, and has the schema name `Error`.
+    ///
+    /// # Panics
+    /// If a route is neither described nor hidden, or if two types have the same schema name.
+    #[must_use]
+    pub fn derive<E: JsonSchema>(about: &About<'_>, tables: impl IntoIterator<Item = Table>) -> Self {
+        let tables = [common_routes()].into_iter().chain(tables);
+        let mut schemas = Schemas::new();
+        schemas.response(SchemaGenerator::subschema_for::<E>);
+        let (paths, schemas) = describe(&Table(tables.flat_map(|table| table.0).collect()), schemas);
+        Self::assemble(about, paths, &schemas)
+    }
+
+    /// Like [`Self::derive`], from finished paths and schemas. `schemas` need an `Error`, made with [`error`].
     #[must_use]
     pub fn new(about: &About<'_>, paths: Value, schemas: Value) -> Self {
-        let mut paths = merged(common_paths(), paths);
+        let (common_paths, common_schemas) = paths_and_schemas(&common_routes());
+        Self::assemble(about, merged(common_paths, paths), &merged(common_schemas, schemas))
+    }
+
+    fn assemble(about: &About<'_>, mut paths: Value, schemas: &Value) -> Self {
         let mut common_errors = [&ERRORS, about.errors].concat();
         common_errors.sort_unstable();
         let mut responses = Map::new();
@@ -70,7 +92,7 @@ impl Document {
             "tags": tags.map(|(name, description)| json!({"name": name, "description": description})).collect::<Vec<_>>(),
             "paths": paths,
             "components": {
-                "schemas": merged(json!({"Readiness": readiness()}), schemas),
+                "schemas": schemas,
                 "responses": responses,
                 "securitySchemes": {
                     "bearer": {"type": "http", "scheme": "bearer", "description": "With `SECURE=1`: an API key or a JWT"},
@@ -99,7 +121,7 @@ pub fn object(properties: Value) -> Value {
     object
 }
 
-/// The schema of an error answer, with the additional fields of this server.
+/// The schema of an error response, with the additional fields of this server.
 #[must_use]
 pub fn error(own_fields: Value) -> Value {
     let common = json!({
@@ -110,56 +132,30 @@ pub fn error(own_fields: Value) -> Value {
     json!({"type": "object", "required": ["detail"], "properties": merged(common, own_fields)})
 }
 
-fn common_paths() -> Value {
-    json!({
-        "/ready": {"get": Operation::new("getReady", SERVICE_TAG, "Whether it can do its work")
-            .json(200, "It can", named("Readiness"))
-            .json(503, "It cannot", named("Readiness"))
-            .done(&[])},
-        "/metrics": {"get": Operation::new("getMetrics", SERVICE_TAG, "Metrics for Prometheus")
-            .body(200, "The metrics", "application/openmetrics-text", json!({"type": "string"}))
-            .done(&[])},
-        "/openapi.json": {"get": Operation::new("getOpenapi", SERVICE_TAG, "This document")
-            .json(200, "OpenAPI 3.1", json!({"type": "object"}))
-            .done(&[])},
-    })
+fn common_routes() -> Table {
+    let routes = [
+        route::ready("/ready", Tasks::new(Shutdown::new())),
+        route::metrics("/metrics", Metrics::new("any")),
+        route::document("/openapi.json", ""),
+    ];
+    Routes::<()>::new().group(SERVICE_TAG, routes).table()
 }
 
-fn readiness() -> Value {
-    json!({
-        "type": "object",
-        "description": "With `SECURE=1`, only the roles `metrics` and `admin` get `checks`",
-        "required": ["status"],
-        "properties": {
-            "status": {"type": "string", "enum": ["ready", "not ready", "stopping"]},
-            "checks": {"type": "object", "additionalProperties": {
-                "type": "object",
-                "required": ["ok", "last_success_sec_ago", "error"],
-                "properties": {
-                    "ok": {"type": "boolean"},
-                    "last_success_sec_ago": {"type": ["number", "null"]},
-                    "error": {"type": ["string", "null"]},
-                },
-            }},
-        },
-    })
-}
-
-/// The description of an error answer, which all operations refer to.
+/// The description of an error response, which all operations refer to.
 fn error_response(status: u16) -> Value {
     let mut response = json!({
         "description": meaning(status),
         "content": {"application/json": {"schema": named("Error")}},
     });
     let seconds = |what: &str| json!({"description": what, "schema": {"type": "integer", "minimum": 0}});
-    let retry_after = seconds("Seconds after which trying again makes sense");
+    let retry_after = seconds("Seconds to wait before a retry");
     match status {
         429 => {
             response["headers"] = json!({
                 "Retry-After": retry_after,
-                "RateLimit-Limit": seconds("Requests that may come at once"),
+                "RateLimit-Limit": seconds("Requests allowed in one burst"),
                 "RateLimit-Remaining": seconds("Requests left"),
-                "RateLimit-Reset": seconds("Seconds until all of them may come at once again"),
+                "RateLimit-Reset": seconds("Seconds until a full burst is allowed again"),
             });
         }
         503 => response["headers"] = json!({"Retry-After": retry_after}),
@@ -171,26 +167,26 @@ fn error_response(status: u16) -> Value {
 /// The meaning of an error status in all servers.
 fn meaning(status: u16) -> &'static str {
     match status {
-        400 => "Cannot be read",
-        401 => "With `SECURE=1`: the key is missing or not valid",
-        403 => "The key lacks the role, or a browser asks on behalf of a page of another site",
-        404 => "There is no such thing",
-        408 => "The request did not come to its end in time",
-        409 => "Does not fit the present state",
+        400 => "The request is malformed or invalid",
+        401 => "With `SECURE=1`: the key is missing or invalid",
+        403 => "The key lacks the role, or a browser sent the request for a page of another site",
+        404 => "Not found",
+        408 => "The request was not received in time",
+        409 => "The request conflicts with the current state",
         413 => "The body is too large",
         414 => "The path and query are too long",
-        415 => "Compressed in a way that is not read here, or no text",
-        417 => "An `Expect` other than `100-continue`",
-        421 => "The name in the URL is not known here",
-        422 => "Of the wrong shape, or out of range",
-        429 => "Over the rate limit, or too many connections",
-        431 => "The headers are too large, or too many",
-        500 => "The server's fault; with `outcome` something may have been changed",
-        501 => "An upgrade together with a body",
-        502 => "No gateway could be reached, or it broke off; with `outcome` something may have been changed",
-        503 => "Not now; with `outcome` it may have taken effect all the same",
-        504 => "No gateway answered in time; with `outcome` something may have been changed",
-        _ => "Refused",
+        415 => "The body has an unsupported compression, or is not text",
+        417 => "`Expect` is not `100-continue`",
+        421 => "The host name is not one of this server's",
+        422 => "A value has the wrong type or is out of range, or an idempotency key was reused",
+        429 => "The rate limit or the connection limit is exceeded",
+        431 => "The headers are too large or too many",
+        500 => "An internal error. With `outcome`, the request may have taken effect",
+        501 => "An upgrade request has a body",
+        502 => "No gateway was reachable, or the connection broke. With `outcome`, the request may have taken effect",
+        503 => "Temporarily unavailable. With `outcome`, the request may have taken effect",
+        504 => "No gateway responded in time. With `outcome`, the request may have taken effect",
+        _ => "Rejected",
     }
 }
 

@@ -1,39 +1,33 @@
-//! OpenAPI documents: how a server describes its calls.
+//! OpenAPI documents, derived from a server's route table and the types of its handlers.
 //!
-//! The documents are files in `docs/`, which the servers contain. A test makes each of them from the constants of the code
-//! and compares the two (`testing`). It describes the server's own calls with `Operation`; `Document::new` adds
-//! `/ready`, `/metrics`, `/openapi.json`, and the errors that any call may return. All that needs the feature `testing`.
+//! The documents are files in `docs/`, which the servers embed. A test generates each of them with `Document::derive` and
+//! compares the two with `testing::check`. Both need the feature `testing`. [`route`](super::route) describes a route.
 
+#[cfg(feature = "testing")]
+mod derive;
 #[cfg(feature = "testing")]
 mod document;
 #[cfg(feature = "testing")]
 mod operation;
 #[cfg(feature = "testing")]
+mod schemas;
+#[cfg(feature = "testing")]
 pub mod testing;
+#[cfg(all(test, feature = "testing"))]
+mod tests;
 
-use axum::Extension;
-use axum::response::{IntoResponse, Response};
-use http::HeaderValue;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use serde_json::{Map, Value};
-
-use super::FixedBody;
 
 #[cfg(feature = "testing")]
 pub use self::{
-    document::{About, Document, SERVICE_TAG, error, merged, named, object},
+    derive::paths_and_schemas,
+    document::{About, Document, error, merged, named, object},
     operation::Operation,
 };
+pub use super::route::common::answer;
 
-/// The answer to `GET /openapi.json`.
-#[must_use]
-pub fn answer(document: &'static str) -> Response {
-    let headers = [
-        (CONTENT_TYPE, HeaderValue::from_static("application/json")),
-        (CACHE_CONTROL, HeaderValue::from_static("no-cache")),
-    ];
-    (headers, Extension(FixedBody), document).into_response()
-}
+/// The tag of the routes that every server has.
+pub const SERVICE_TAG: &str = "service";
 
 /// The fields of an object. Empty for any other value.
 pub fn fields(value: &Value) -> impl Iterator<Item = (&String, &Value)> {

@@ -1,14 +1,14 @@
-//! The description of one call.
+//! The description of one operation.
 
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 
-/// A builder for the description of a call.
+/// A builder for the description of an operation.
 #[derive(Debug, Clone)]
 pub struct Operation(Value);
 
 impl Operation {
-    /// Starts a description. `id` is the call's name in generated clients.
+    /// Starts a description. `id` is the operation's name in generated clients.
     #[must_use]
     pub fn new(id: &str, tag: &str, summary: &str) -> Self {
         Self(json!({"operationId": id, "tags": [tag], "summary": summary, "responses": Map::new()}))
@@ -40,13 +40,13 @@ impl Operation {
         self
     }
 
-    /// Adds an answer in JSON.
+    /// Adds a response in JSON.
     #[must_use]
     pub fn json(self, status: u16, description: &str, schema: Value) -> Self {
         self.body(status, description, "application/json", schema)
     }
 
-    /// Adds an answer.
+    /// Adds a response.
     #[must_use]
     pub fn body(mut self, status: u16, description: &str, media_type: &str, schema: Value) -> Self {
         let mut response = json!({"description": description, "content": {media_type: {}}});
@@ -55,7 +55,12 @@ impl Operation {
         self
     }
 
-    /// Adds a header to an answer that was added before.
+    pub(super) fn empty(mut self, status: u16, description: &str) -> Self {
+        self.0["responses"][status.to_string()] = json!({"description": description});
+        self
+    }
+
+    /// Adds a header to a response that was added before.
     #[must_use]
     pub fn header(mut self, status: u16, name: &str, description: &str) -> Self {
         self.0["responses"][status.to_string()]["headers"][name] =
@@ -63,7 +68,7 @@ impl Operation {
         self
     }
 
-    /// Finishes the description with the errors that this call may return.
+    /// Finishes the description with the errors that this operation may return.
     #[must_use]
     pub fn done(mut self, errors: &[u16]) -> Value {
         for &status in errors {
@@ -73,7 +78,7 @@ impl Operation {
     }
 }
 
-/// Adds an error answer, unless that status is described already.
+/// Adds an error response, unless that status is described already.
 pub(super) fn add_error(operation: &mut Value, status: u16) {
     let response = &mut operation["responses"][status.to_string()];
     if response.is_null() {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{Document, fields};
 
 /// Compares a document with the stored file, and writes the file again if `UPDATE_GOLDEN` is set. Also checks that
-/// every reference exists and that every call has a unique name.
+/// every reference and tag exists and that every operation has a unique id.
 ///
 /// # Panics
 /// If a check fails.
@@ -21,7 +21,7 @@ pub fn check(document: &Document, file: &Path) {
     let golden = std::fs::read_to_string(file).unwrap_or_default();
     assert!(
         golden == document.text,
-        "{name} is not what the code says; look at the difference, and write it anew with UPDATE_GOLDEN=1"
+        "{name} differs from the code; regenerate it with UPDATE_GOLDEN=1, and review the difference"
     );
     let mut references = BTreeSet::new();
     gather_references(&document.json, &mut references);
@@ -33,7 +33,10 @@ pub fn check(document: &Document, file: &Path) {
     let mut names = BTreeSet::new();
     for (path, operations) in fields(&document.json["paths"]) {
         for (method, operation) in fields(operations) {
-            assert!(names.insert(operation["operationId"].to_string()), "{method} {path}");
+            let (id, tag) = (&operation["operationId"], &operation["tags"][0]);
+            assert!(names.insert(id.to_string()), "{method} {path}: the id {id} is taken");
+            let mut tags = document.json["tags"].as_array().into_iter().flatten();
+            assert!(tags.any(|it| it["name"] == *tag), "{method} {path}: unknown tag {tag}");
         }
     }
 }
