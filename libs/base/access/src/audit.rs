@@ -3,6 +3,7 @@
 //! Entries wait in a queue and are written together, as one sealed record `audit:TIME-RANDOM` that expires by itself. So a busy
 //! administrator does not double the KV's writes. A server that is killed loses what waits.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,8 +13,9 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use kv_client::{BatchOp, OpResult};
 use lru::LruCache;
-use serde::Serialize;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use service::auth::Identity;
 use service::http::ApiError;
 use service::net::client_network;
@@ -99,19 +101,39 @@ impl Call {
     }
 }
 
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct Entry {
+// `E` is read as a text, so that the events of a later version are listed too.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Entry<E = Event> {
     /// Unix seconds.
     at: u64,
-    event: Event,
-    service: &'static str,
+    event: E,
+    service: Cow<'static, str>,
+    /// The name of the sender's key.
     who: String,
     key_id: String,
     tenant: String,
+    /// The sender's address.
     from: Option<IpAddr>,
+    /// The method and path, or the key that was changed.
     pub(crate) what: String,
     status: u16,
     request_id: Option<String>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct AuditEntry {
+    id: String,
+    #[serde(flatten)]
+    entry: Entry<String>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "AuditLog")]
+pub(crate) struct AuditPage {
+    count: usize,
+    items: Vec<AuditEntry>,
+    /// Pass it as `after` for the next page. Null on the last page.
+    next: Option<String>,
 }
 
 pub(crate) struct AuditLog {
@@ -155,7 +177,7 @@ impl AuditLog {
         Entry {
             at: self.store.now(),
             event,
-            service: self.service,
+            service: self.service.into(),
             who: who.name.clone(),
             key_id: who.id.clone(),
             tenant: who.tenant.clone(),
@@ -272,11 +294,12 @@ impl AuditLog {
     }
 
     /// Up to `limit` entries, the last written first, and where the next list continues. An entry's id is `RECORD.INDEX`.
-    pub(crate) async fn read(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<(Vec<Value>, Option<String>), ApiError> {
+    pub(crate) async fn read(&self, after: Option<&str>, limit: usize) -> Result<AuditPage, ApiError> {
+        let page_of = |items: Vec<_>, next| AuditPage {
+            count: items.len(),
+            items,
+            next,
+        };
         // A record's key sorts before the ids of its entries, so a scan backwards from an id begins with that record.
         let (mut items, mut next) = (Vec::new(), after.map(|id| format!("{AUDIT_PREFIX}{id}")));
         for _ in 0..PAGES_MAX {
@@ -287,15 +310,14 @@ impl AuditLog {
                 .await
                 .map_err(unavailable)?;
             for record in page.items.iter().flatten() {
-                let entries: Vec<Value> = self.store.open(record).unwrap_or_default();
-                for (index, mut entry) in entries.into_iter().enumerate().rev() {
+                let entries: Vec<Entry<String>> = self.store.open(record).unwrap_or_default();
+                for (index, entry) in entries.into_iter().enumerate().rev() {
                     let id = format!("{}.{index:03}", &record.key[AUDIT_PREFIX.len()..]);
                     if after.is_none_or(|after| id.as_str() < after) {
-                        entry["id"] = id.as_str().into();
-                        items.push(entry);
+                        items.push(AuditEntry { id: id.clone(), entry });
                     }
                     if items.len() == limit {
-                        return Ok((items, Some(id)));
+                        return Ok(page_of(items, Some(id)));
                     }
                 }
             }
@@ -304,6 +326,6 @@ impl AuditLog {
                 break;
             }
         }
-        Ok((items, next.map(|key| key[AUDIT_PREFIX.len()..].to_owned())))
+        Ok(page_of(items, next.map(|key| key[AUDIT_PREFIX.len()..].to_owned())))
     }
 }

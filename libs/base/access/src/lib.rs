@@ -6,7 +6,7 @@
 //! - [`credential`]: finds the key, JWT or cookie in its headers. `token`: the format of our own credentials.
 //! - `authenticator`: identifies the sender. It asks `secret` for derived keys, `mirror` for stored ones and sessions, and `jwt`.
 //!
-//! Beside that, `api` makes and removes keys and sessions, as `openapi` describes. `record` is what is kept of them, and `store`
+//! Beside that, `api` makes and removes keys and sessions. `record` is what is kept of them, and `store`
 //! seals it in the KV.
 
 mod api;

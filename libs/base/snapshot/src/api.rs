@@ -11,9 +11,11 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use jobs::{DbError, Transaction};
 use requests::{Refusal, with_own_errors};
+use schemars::JsonSchema;
 use serde::Serialize;
 use service::auth::Right;
-use service::http::{ApiError, Json, Routes, Server, health, serve_router};
+use service::http::route::{get, post};
+use service::http::{ApiError, Json, Routes, Server, Table, health, serve_router};
 use service::metrics::Metrics;
 use service::{Shutdown, Tasks};
 use tokio::net::TcpListener;
@@ -21,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use crate::export::{self, Output};
-use crate::protocol::{Begin, Finish, HOLD_MAX_SEC, HoldRequest, Line, PAGE_MAX_BYTES, Rows, Status};
+use crate::protocol::{Begin, Finish, HOLD_MAX_SEC, HoldRequest, Line, PAGE_MAX_BYTES, Rows, Service, Status};
 use crate::tables::WORKERS;
 use crate::{Snapshots, import};
 
@@ -37,22 +39,53 @@ const HEARTBEAT_WAIT: Duration = Duration::from_secs(3);
 const WAITING: &str = "this service only accepts a restore; run `dronedispatch restore` to its end, then restart the service \
                        without FOR_RESTORE";
 
-#[derive(Serialize)]
+/// The tag of these routes in an OpenAPI document, and its description.
+pub const TAG: (&str, &str) = (
+    "backup",
+    "For `dronedispatch backup` and `restore`. The restore routes exist only with `FOR_RESTORE=1` or during a restore",
+);
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
 struct Accepted {}
 
+/// All backup and restore routes of a service, for its OpenAPI document.
+#[must_use]
+pub fn table(service: Service) -> Table {
+    backup_routes(service).merge(restore_routes(service)).table()
+}
+
 pub(crate) fn routes(snapshots: &Snapshots) -> Routes {
-    let path = |route| format!("{}{route}", snapshots.service.path());
-    let mut routes = Routes::new()
-        .get(&path(""), Right::Admin, status)
-        .post(&path("/hold"), Right::Admin, hold)
-        .post(&path("/snapshot"), Right::Admin, snapshot);
+    let mut routes = backup_routes(snapshots.service);
     if snapshots.accepts_restore {
-        routes = routes
-            .post(&path("/restore/begin"), Right::Admin, begin)
-            .post(&path("/restore/rows"), Right::Admin, add_rows)
-            .post(&path("/restore/finish"), Right::Admin, finish);
+        routes = routes.merge(restore_routes(snapshots.service));
     }
     routes.with_state(snapshots.clone())
+}
+
+fn backup_routes(service: Service) -> Routes<Snapshots> {
+    let path = |route| format!("{}{route}", service.path());
+    let routes = [
+        get(&path(""), Right::Admin, status).doc("getBackupStatus", "Get the state of the database"),
+        post(&path("/hold"), Right::Admin, hold)
+            .doc("holdResults", "Pause the recording of job results")
+            .content(200, "text/plain", "Line breaks. Closing the connection ends the hold"),
+        post(&path("/snapshot"), Right::Admin, snapshot)
+            .doc("takeSnapshot", "Read all rows as of one moment")
+            .content(200, "text/plain", "Each line is a `BackupLine`")
+            .component::<Line>(),
+    ];
+    Routes::new().group(TAG.0, routes)
+}
+
+fn restore_routes(service: Service) -> Routes<Snapshots> {
+    let path = |route| format!("{}/restore/{route}", service.path());
+    let routes = [
+        post(&path("begin"), Right::Admin, begin).doc("beginRestore", "Begin a restore"),
+        post(&path("rows"), Right::Admin, add_rows).doc("restoreRows", "Add rows to a restore"),
+        post(&path("finish"), Right::Admin, finish).doc("finishRestore", "Finish a restore"),
+    ];
+    Routes::new().group(TAG.0, routes.map(|route| route.errors(&[404, 409])))
 }
 
 pub(crate) async fn serve_restore(snapshots: Snapshots, listener: TcpListener, access: &Access, shutdown: Shutdown) {

@@ -6,7 +6,7 @@
 //! A service accepts a restore only while nothing else of it runs ([`Snapshots::serve_restore`]). So no worker acts on half of the
 //! rows, and no cache outlives them.
 //!
-//! - [`protocol`]: the routes and their bodies. [`client`] calls them, `api` serves them.
+//! - [`protocol`]: the bodies. `api` serves the routes, and [`client`] calls them.
 //! - `tables`: the tables of a database. `export` reads their rows, `import` writes them.
 
 mod api;
@@ -27,6 +27,7 @@ use service::http::Routes;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
+pub use crate::api::{TAG, table};
 pub use crate::protocol::Service;
 use crate::tables::Schema;
 

@@ -1,19 +1,9 @@
-//! The routes below [`Service::path`], and their bodies.
-//!
-//! | route | request | response |
-//! |---|---|---|
-//! | `GET` | | [`Status`] |
-//! | `POST /hold` | [`HoldRequest`] | line breaks for as long as no result is recorded; closing the connection ends the hold |
-//! | `POST /snapshot` | | [`Line`]s |
-//! | `POST /restore/begin` | [`Begin`] | [`Status`] |
-//! | `POST /restore/rows` | [`Rows`] | `{}` |
-//! | `POST /restore/finish` | [`Finish`] | [`Status`] |
-//!
-//! Every request may be repeated.
+//! The bodies of the routes below [`Service::path`]. Every request may be repeated.
 
 use std::fmt;
 
 use jobs::db::{Column, Value};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Largest [`Page`] as JSON. With the rest of its request it stays below lb's default limit.
@@ -61,11 +51,13 @@ impl fmt::Display for Service {
 }
 
 /// Identifies the backup that is being restored.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct BackupId(pub String);
 
 /// What a service and its database are ready for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BackupStatus")]
 pub struct Status {
     /// The newest version of the tables that the program knows.
     pub version: usize,
@@ -78,7 +70,8 @@ pub struct Status {
 }
 
 /// A restore that has begun.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct Restore {
     /// Its backup.
     pub backup: BackupId,
@@ -87,15 +80,18 @@ pub struct Restore {
 }
 
 /// Asks the service to record no result of a job for a while.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BackupHold")]
 pub struct HoldRequest {
-    /// The hold ends by itself after this time: 1 to [`HOLD_MAX_SEC`].
+    /// The hold ends by itself after this time.
+    #[schemars(range(min = 1, max = HOLD_MAX_SEC))]
     pub timeout_sec: u64,
 }
 
 /// A line of a snapshot: one head, any number of pages, and an end or a failure.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "BackupLine")]
 pub enum Line {
     /// Sent once the moment of the snapshot is fixed.
     Head(Head),
@@ -114,16 +110,18 @@ pub enum Line {
 }
 
 /// What is known of a snapshot before its rows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct Head {
     /// The version of the tables: the number of migrations.
     pub version: usize,
-    /// As in [`Status`].
+    /// Whether the database has nothing that users have stored.
     pub is_empty: bool,
 }
 
 /// Some rows of one table.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BackupPage")]
 pub struct Page {
     /// The table.
     pub table: String,
@@ -134,8 +132,9 @@ pub struct Page {
 }
 
 /// The value of one column in one row.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
+#[schemars(inline)]
 pub enum Cell {
     /// `NULL`
     Null,
@@ -171,7 +170,8 @@ impl From<&Cell> for Value {
 }
 
 /// Begins a restore into an empty database, or begins an unfinished one again.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RestoreBegin")]
 pub struct Begin {
     /// The backup.
     pub backup: BackupId,
@@ -180,9 +180,10 @@ pub struct Begin {
 }
 
 /// Adds rows to a restore.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RestoreRows")]
 pub struct Rows {
-    /// As in [`Begin`].
+    /// The backup that the restore began with.
     pub backup: BackupId,
     /// How many rows were sent before these, in all tables.
     pub offset: u64,
@@ -191,9 +192,10 @@ pub struct Rows {
 }
 
 /// Finishes a restore, and brings the tables up to date.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RestoreFinish")]
 pub struct Finish {
-    /// As in [`Begin`].
+    /// The backup that the restore began with.
     pub backup: BackupId,
     /// How many rows were sent.
     pub rows: u64,

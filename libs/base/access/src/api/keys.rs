@@ -1,35 +1,73 @@
 //! `/keys`: makes, lists, rotates and revokes API keys. A key is shown once; the KV has only its hash.
 
-use axum::response::Response;
-use http::StatusCode;
 use kv_client::Version;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use service::auth::{DEFAULT_TENANT, Identity, Role, check_tenant};
-use service::http::{ApiError, Json, Path, Query};
+use service::http::{ApiError, Created, Json, Path, Query};
 
-use super::{Context, invalid};
+use super::context::{Changed, Context, invalid};
 use crate::audit::Event;
 use crate::record::{KEYS, Previous, Record, key_of};
 use crate::token;
 
 /// Most keys. Every server has all of them in memory; the largest fleet needs half as many.
 const KEYS_MAX: usize = 10_000;
-pub(crate) const NAME_MAX_CHARS: usize = 100;
-pub(crate) const ROLES_MAX: usize = 16;
+pub(super) const NAME_MAX_CHARS: usize = 100;
+const ROLES_MAX: usize = 16;
 /// Ten years.
-pub(crate) const LIFETIME_MAX_SEC: u64 = 3_650 * 86_400;
+const LIFETIME_MAX_SEC: u64 = 3_650 * 86_400;
 /// How long the old secret stays valid after a rotation, unless the request says otherwise.
-pub(crate) const OVERLAP_SEC: u64 = 86_400;
+const OVERLAP_SEC: u64 = 86_400;
 
 /// Unknown fields are rejected: a typo must not create a key that never expires or belongs to another tenant.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "NewApiKey")]
 pub(super) struct NewKey {
+    #[schemars(length(min = 1, max = NAME_MAX_CHARS))]
     name: String,
+    #[schemars(with = "Vec<String>", length(min = 1, max = ROLES_MAX))]
+    #[schemars(inner(pattern("^(customer|viewer|operator|metrics|admin|drone:.+|kv:.*)$")))]
     roles: Vec<Role>,
+    #[schemars(extend("default" = DEFAULT_TENANT))]
     tenant: Option<String>,
+    /// Without it, the key never expires.
+    #[schemars(range(min = 1, max = LIFETIME_MAX_SEC))]
     expires_in_sec: Option<u64>,
+}
+
+/// An API key. Times are Unix seconds.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct ApiKey {
+    #[serde(flatten)]
+    identity: Identity,
+    created_at: u64,
+    expires_at: Option<u64>,
+    /// When the secret from before the last rotation expires.
+    previous_expires_at: Option<u64>,
+    /// The secret. It is shown only when it is generated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    key: Option<String>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct ApiKeys {
+    count: usize,
+    items: Vec<ApiKey>,
+}
+
+impl ApiKey {
+    fn new(record: &Record, key: Option<String>) -> Self {
+        Self {
+            identity: record.identity.clone(),
+            created_at: record.created_at,
+            expires_at: record.expires_at,
+            previous_expires_at: record.previous.as_ref().map(|previous| previous.expires_at),
+            key,
+        }
+    }
 }
 
 impl NewKey {
@@ -53,7 +91,7 @@ impl NewKey {
     }
 }
 
-pub(super) async fn create(context: Context, Json(new): Json<NewKey>) -> Result<Response, ApiError> {
+pub(super) async fn create(context: Context, Json(new): Json<NewKey>) -> Result<Changed<Created<ApiKey>>, ApiError> {
     new.check()?;
     let (store, id) = (&context.stored.store, token::new_id());
     if context.stored.mirror.list(KEYS).len() >= KEYS_MAX {
@@ -73,23 +111,34 @@ pub(super) async fn create(context: Context, Json(new): Json<NewKey>) -> Result<
     );
     let (record, key) = Record::new(&id, identity, now, new.expires_in_sec.map(|sec| now + sec));
     store.put(&key_of(&id), &record, None).await?;
-    answer(&context, Event::KeyCreated, &record, Some(key)).await
+    context
+        .changed(
+            Event::KeyCreated,
+            audit_text(&record),
+            Created(ApiKey::new(&record, Some(key))),
+        )
+        .await
 }
 
-pub(super) async fn list(context: Context) -> Result<Json<Value>, ApiError> {
+pub(super) async fn list(context: Context) -> Result<Json<ApiKeys>, ApiError> {
     let mirror = &context.stored.mirror;
     mirror.catch_up().await?;
     let items: Vec<_> = mirror
         .list(KEYS)
         .iter()
-        .map(|(_, entry)| shown(&entry.record))
+        .map(|(_, entry)| ApiKey::new(&entry.record, None))
         .collect();
-    Ok(Json(json!({"count": items.len(), "items": items})))
+    Ok(Json(ApiKeys {
+        count: items.len(),
+        items,
+    }))
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Rotation {
+    /// How long the old secret stays valid.
+    #[schemars(range(max = LIFETIME_MAX_SEC), extend("default" = OVERLAP_SEC))]
     overlap_sec: Option<u64>,
 }
 
@@ -98,7 +147,7 @@ pub(super) async fn rotate(
     context: Context,
     Path(id): Path<String>,
     Query(rotation): Query<Rotation>,
-) -> Result<Response, ApiError> {
+) -> Result<Changed<Json<ApiKey>>, ApiError> {
     let overlap_sec = rotation.overlap_sec.unwrap_or(OVERLAP_SEC);
     if overlap_sec > LIFETIME_MAX_SEC {
         return Err(invalid("overlap_sec", overlap_sec, &format!("0 to {LIFETIME_MAX_SEC}")));
@@ -115,13 +164,21 @@ pub(super) async fn rotate(
     if !context.stored.store.replace(&key_of(&id), &version, &record).await? {
         return Err(ApiError::conflict("somebody else has just rotated or revoked this key"));
     }
-    answer(&context, Event::KeyRotated, &record, Some(key)).await
+    context
+        .changed(
+            Event::KeyRotated,
+            audit_text(&record),
+            Json(ApiKey::new(&record, Some(key))),
+        )
+        .await
 }
 
-pub(super) async fn revoke(context: Context, Path(id): Path<String>) -> Result<Response, ApiError> {
+pub(super) async fn revoke(context: Context, Path(id): Path<String>) -> Result<Changed<Json<ApiKey>>, ApiError> {
     let (record, _) = find(&context, &id).await?;
     context.stored.store.delete(&key_of(&id)).await?;
-    answer(&context, Event::KeyRevoked, &record, None).await
+    context
+        .changed(Event::KeyRevoked, audit_text(&record), Json(ApiKey::new(&record, None)))
+        .await
 }
 
 async fn find(context: &Context, id: &str) -> Result<(Record, Version), ApiError> {
@@ -134,31 +191,10 @@ async fn find(context: &Context, id: &str) -> Result<(Record, Version), ApiError
     Err(ApiError::not_found("no key has this id"))
 }
 
-async fn answer(context: &Context, event: Event, record: &Record, key: Option<String>) -> Result<Response, ApiError> {
-    let Identity {
-        id,
-        name,
-        tenant,
-        roles,
-    } = &record.identity;
-    let what = format!("key {id} {name:?} of tenant {tenant}: {}", Role::list(roles));
-    let mut body = shown(record);
-    if let Some(key) = key {
-        body["key"] = key.into();
-    }
-    let status = if event == Event::KeyCreated {
-        StatusCode::CREATED
-    } else {
-        StatusCode::OK
-    };
-    context.changed(event, Some(what), status, body).await
-}
-
-/// A record without its hashes.
-fn shown(record: &Record) -> Value {
-    let mut shown = json!(record.identity);
-    shown["created_at"] = record.created_at.into();
-    shown["expires_at"] = record.expires_at.into();
-    shown["previous_expires_at"] = record.previous.as_ref().map(|previous| previous.expires_at).into();
-    shown
+fn audit_text(Record { identity: key, .. }: &Record) -> Option<String> {
+    let roles = Role::list(&key.roles);
+    Some(format!(
+        "key {} {:?} of tenant {}: {roles}",
+        key.id, key.name, key.tenant
+    ))
 }

@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::response::{IntoResponse, Response};
 use http::header::{HOST, ORIGIN, SET_COOKIE};
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use serde_json::{Value, json};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use serde_json::Value;
 use service::auth::{DEFAULT_TENANT, Identity, Role};
 use service::door::leads_here;
 use service::http::{ApiError, Json, detached};
 
-use super::Context;
+use super::context::{Changed, Context};
 use crate::audit::Event;
 use crate::authenticator::{KvParts, unauthorized};
 use crate::credential::{self, COOKIE_NAME};
@@ -25,12 +24,14 @@ const SESSIONS_MAX: usize = 50;
 /// Largest body that is searched for a key.
 const BODY_MAX_BYTES: usize = 32 * 1024;
 
+type WithCookie = ([(HeaderName, String); 1], Changed<Json<Identity>>);
+
 pub(super) async fn show(context: Context) -> Json<Identity> {
     Json(Identity::clone(&context.principal))
 }
 
 /// The key comes in a header, as everywhere, or as `{"key": …}`.
-pub(super) async fn log_in(context: Context, headers: HeaderMap, body: Body) -> Result<Response, ApiError> {
+pub(super) async fn log_in(context: Context, headers: HeaderMap, body: Body) -> Result<WithCookie, ApiError> {
     let body = axum::body::to_bytes(body, BODY_MAX_BYTES).await.unwrap_or_default();
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     let key = body["key"].as_str().map(|key| key.trim().to_owned());
@@ -38,7 +39,7 @@ pub(super) async fn log_in(context: Context, headers: HeaderMap, body: Body) -> 
     detached(open_session(context, headers, key)).await
 }
 
-async fn open_session(mut context: Context, headers: HeaderMap, key: Option<String>) -> Result<Response, ApiError> {
+async fn open_session(mut context: Context, headers: HeaderMap, key: Option<String>) -> Result<WithCookie, ApiError> {
     let accepted = context.authenticator.check(key.as_deref(), true).await?;
     context.principal = accepted.principal;
     let (stored, key) = (&context.stored, key.unwrap_or_default());
@@ -76,22 +77,22 @@ async fn open_session(mut context: Context, headers: HeaderMap, key: Option<Stri
     )
     .await?;
     let answer = context
-        .changed(Event::Login, None, StatusCode::OK, json!(*context.principal))
+        .changed(Event::Login, None, Json(Identity::clone(&context.principal)))
         .await?;
-    Ok((cookie(&headers, &session, left_sec), answer).into_response())
+    Ok((cookie(&headers, &session, left_sec), answer))
 }
 
-pub(super) async fn log_out(context: Context, headers: HeaderMap) -> Result<Response, ApiError> {
+pub(super) async fn log_out(context: Context, headers: HeaderMap) -> Result<WithCookie, ApiError> {
     let session = credential::of(&headers).unwrap_or_default();
     let id = token::id_of(&session).filter(|id| id.starts_with(SESSION));
     let key = key_of(id.ok_or_else(|| ApiError::not_found("the request has a key, not a session"))?);
     let answer = detached(async move {
         context.stored.store.delete(&key).await?;
         context
-            .changed(Event::Logout, None, StatusCode::OK, json!(*context.principal))
+            .changed(Event::Logout, None, Json(Identity::clone(&context.principal)))
             .await
     });
-    Ok((cookie(&headers, "", 0), answer.await?).into_response())
+    Ok((cookie(&headers, "", 0), answer.await?))
 }
 
 /// The token for a link that logs an administrator in once.

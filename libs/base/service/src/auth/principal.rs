@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock};
 use axum::extract::FromRequestParts;
 use http::StatusCode;
 use http::request::Parts;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::roles::{Right, Role};
@@ -22,15 +23,17 @@ static ANYBODY: LazyLock<Identity> = LazyLock::new(|| Identity {
 });
 
 /// What is known about a sender. The default is a stranger without any role.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(description = "The sender of a request.")]
 pub struct Identity {
     /// The id of its key, or `jwt:SUBJECT`.
     pub id: String,
-    /// What people call it.
+    /// Its display name.
     pub name: String,
-    /// Whose data it creates and may see.
+    /// The tenant whose data it creates and may see.
     pub tenant: String,
     /// What it may do.
+    #[schemars(with = "Vec<String>")]
     pub roles: Vec<Role>,
 }
 

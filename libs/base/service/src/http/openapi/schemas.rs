@@ -20,8 +20,8 @@ const OUTPUT_SUFFIX: &str = "Output";
 pub(super) struct Schemas {
     requests: SchemaGenerator,
     responses: SchemaGenerator,
-    /// Sees the types of both directions, to detect two with one name.
-    all: SchemaGenerator,
+    /// The types of both directions under one contract, to detect two with one name.
+    seen: Map<String, Value>,
 }
 
 impl Schemas {
@@ -30,34 +30,39 @@ impl Schemas {
         Self {
             requests: below(COMPONENTS).for_deserialize().into_generator(),
             responses: below(OUTPUTS).for_serialize().into_generator(),
-            all: SchemaGenerator::default(),
+            seen: Map::new(),
         }
     }
 
     pub(super) fn request(&mut self, schema: SchemaFn) -> Value {
-        schema(&mut self.all);
+        self.claim_names(schema);
         let schema = schema(&mut self.requests).to_value();
         transformed(schema, &[tidy, add_integer_bounds, remove_number_format])
     }
 
     pub(super) fn response(&mut self, schema: SchemaFn) -> Value {
-        schema(&mut self.all);
+        self.claim_names(schema);
         let schema = schema(&mut self.responses).to_value();
         transformed(schema, &[tidy, allow_more_fields, remove_number_format])
     }
 
-    /// The named schemas. Also gives the references in `paths` their final names.
-    pub(super) fn finish(mut self, paths: &mut Value) -> Value {
-        let names = self.all.definitions();
-        for name in names.keys() {
-            // schemars numbers the second type of a name.
-            let is_taken =
-                names.contains_key(&format!("{name}2")) || names.contains_key(&format!("{name}{OUTPUT_SUFFIX}"));
+    fn claim_names(&mut self, schema: SchemaFn) {
+        let mut generator = SchemaGenerator::default();
+        schema(&mut generator);
+        let definitions = generator.definitions();
+        for (name, definition) in definitions {
+            let earlier = self.seen.insert(name.clone(), definition.clone());
+            // Within one schema, schemars numbers the second type of a name.
+            let is_taken = earlier.is_some_and(|it| it != *definition) || definitions.contains_key(&format!("{name}2"));
             assert!(
                 !is_taken,
                 "two types claim the schema name {name}; use #[schemars(rename)]"
             );
         }
+    }
+
+    /// The named schemas. Also gives the references in `paths` their final names.
+    pub(super) fn finish(mut self, paths: &mut Value) -> Value {
         let requests = definitions(&mut self.requests, &[tidy]);
         let responses = definitions(&mut self.responses, &[tidy, allow_more_fields]);
 
@@ -68,6 +73,11 @@ impl Schemas {
             resolve(&mut response, &differing);
             !differing.contains(name) && requests.get(name).is_some_and(|request| *request != response)
         }) {
+            let renamed = format!("{name}{OUTPUT_SUFFIX}");
+            assert!(
+                !self.seen.contains_key(&renamed),
+                "two types claim the schema name {renamed}"
+            );
             differing.insert(name.clone());
         }
 
