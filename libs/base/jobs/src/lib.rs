@@ -14,7 +14,6 @@
 //!   cannot be recorded.
 
 pub mod claim;
-mod clock;
 pub mod db;
 #[cfg(feature = "testing")]
 pub mod faults;

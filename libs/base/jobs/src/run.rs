@@ -11,8 +11,8 @@ use futures_util::FutureExt;
 use service::Shutdown;
 use tokio::time::{Instant, sleep};
 
+use crate::Clock;
 use crate::claim::claim_one;
-use crate::clock::Clock;
 use crate::db::{Database, DbError, Transaction};
 use crate::isolation::Turn;
 use crate::pauses::is_paused;

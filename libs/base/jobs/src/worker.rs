@@ -10,8 +10,8 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::Clock;
 use crate::claim::{Claimed, claim_within};
-use crate::clock::Clock;
 use crate::db::{Database, DbError, Transaction};
 use crate::isolation::Isolation;
 use crate::lanes::{CAREFUL, Lanes, Places};

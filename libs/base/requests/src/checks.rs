@@ -1,139 +1,53 @@
-//! Checks of single values, and how times are read and shown.
+//! [`api_common::checks`] with [`Refusal`] as the error and times as Unix milliseconds.
+#![expect(missing_docs, reason = "each function is documented where it is implemented")]
 
-mod dates;
-
-use http::HeaderMap;
-use jobs::DbError;
-use jobs::db::Row;
-use serde::Serialize;
+use api_common::checks;
+pub use api_common::checks::{ITEMS_MAX, KEY_MAX, NAME_MAX, hash_of, is_line, is_short};
+use clock::Timestamp;
 use serde_json::Value;
-use text::hex;
 
-pub use self::dates::{date, period};
 use crate::Refusal;
-use crate::stored::text;
 
-/// Longest name, in characters.
-pub const NAME_MAX: usize = 100;
-/// Most items of a list of short texts.
-pub const ITEMS_MAX: usize = 50;
-/// Longest idempotency key, in characters.
-pub const KEY_MAX: usize = 255;
-/// How deep JSON may be nested.
-const DEPTH_MAX: usize = 64;
-/// The header with an idempotency key.
-const IDEMPOTENCY_KEY: &str = "idempotency-key";
-
-/// Whether this has at most `max` characters.
-#[must_use]
-pub fn is_short(text: &str, max: usize) -> bool {
-    text.chars().nth(max).is_none()
+/// Every error of a check names a field.
+fn refusal<T>(checked: error::Result<T>) -> Result<T, Refusal> {
+    checked.map_err(|error| Refusal::invalid(error.field().unwrap_or_default(), error.issue()))
 }
 
-/// Whether this is one line of 1 to `max` characters.
-#[must_use]
-pub fn is_line(text: &str, max: usize) -> bool {
-    !text.is_empty() && is_short(text, max) && !text.contains(char::is_control)
-}
-
-/// Checks the size and nesting depth of JSON. Deeper JSON could be stored, but not parsed again.
-///
-/// # Errors
-/// [`Refusal::Invalid`]
 pub fn check_json(field: &str, json: &Value, max_bytes: usize) -> Result<(), Refusal> {
-    if depth(json) > DEPTH_MAX {
-        return Err(Refusal::invalid(
-            field,
-            format!("it is nested more than {DEPTH_MAX} deep"),
-        ));
-    }
-    if json.to_string().len() > max_bytes {
-        return Err(Refusal::invalid(field, format!("it has more than {max_bytes} bytes")));
-    }
-    Ok(())
+    refusal(checks::check_json(field, json, max_bytes))
 }
 
-fn depth(json: &Value) -> usize {
-    let deepest = match json {
-        Value::Array(items) => items.iter().map(depth).max(),
-        Value::Object(fields) => fields.values().map(depth).max(),
-        _ => return 0,
-    };
-    1 + deepest.unwrap_or(0)
-}
-
-/// Checks a list of short texts.
-///
-/// # Errors
-/// [`Refusal::Invalid`]
 pub fn check_texts(field: &str, texts: &[String]) -> Result<(), Refusal> {
-    let fits = |text: &String| is_line(text, NAME_MAX);
-    if texts.len() > ITEMS_MAX || !texts.iter().all(fits) {
-        let issue = format!("expected at most {ITEMS_MAX} texts of 1 to {NAME_MAX} characters");
-        return Err(Refusal::invalid(field, issue));
-    }
-    Ok(())
+    refusal(checks::check_texts(field, texts))
 }
 
-/// Checks a name that is used in URLs and addresses.
-///
-/// # Errors
-/// [`Refusal::Invalid`]
 pub fn check_name(field: &str, name: &str) -> Result<(), Refusal> {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
-    if name.is_empty() || name.len() > NAME_MAX || !name.bytes().all(is_plain) {
-        let issue = format!("{name:?}; expected 1 to {NAME_MAX} letters, digits, _ and -");
-        return Err(Refusal::invalid(field, issue));
-    }
-    Ok(())
+    refusal(checks::check_name(field, name))
 }
 
-/// Checks an idempotency key.
-///
-/// # Errors
-/// [`Refusal::Invalid`]
 pub fn check_key(key: Option<&str>) -> Result<(), Refusal> {
-    if key.is_some_and(|key| !is_line(key, KEY_MAX)) {
-        let issue = format!("expected 1 to {KEY_MAX} characters in one line");
-        return Err(Refusal::invalid("options.idempotency_key", issue));
-    }
-    Ok(())
+    refusal(checks::check_key(key))
 }
 
-/// Takes the idempotency key from the headers, if it is there.
-///
-/// # Errors
-/// [`Refusal::Invalid`]
-pub fn take_key(headers: &HeaderMap, option: &mut Option<String>) -> Result<(), Refusal> {
-    check_key(option.as_deref())?;
-    if let Some(key) = headers.get(IDEMPOTENCY_KEY) {
-        let key = key
-            .to_str()
-            .ok()
-            .filter(|key| key.bytes().all(|byte| byte.is_ascii_graphic()));
-        let key = key.ok_or_else(|| Refusal::invalid("Idempotency-Key", "expected ASCII characters without spaces"))?;
-        *option = Some(key.to_owned());
-    }
-    check_key(option.as_deref())
+pub fn take_key(headers: &http::HeaderMap, option: &mut Option<String>) -> Result<(), Refusal> {
+    refusal(checks::take_key(headers, option))
 }
 
-/// The SHA-256 of a request, as hexadecimal digits.
-#[must_use]
-pub fn hash_of(request: &impl Serialize) -> String {
-    let hash = ring::digest::digest(&ring::digest::SHA256, text(request).as_bytes());
-    hex(hash.as_ref())
+pub fn date(field: &str, text: &str) -> Result<i64, Refusal> {
+    refusal(checks::date(field, text)).map(Timestamp::as_millis)
+}
+
+pub fn period(from: (&str, Option<&str>), to: (&str, Option<&str>)) -> Result<std::ops::Range<i64>, Refusal> {
+    let period = refusal(checks::period(from, to))?;
+    Ok(period.start.as_millis()..period.end.as_millis())
 }
 
 /// The time in a column, as JSON.
-///
-/// # Errors
-/// The column is missing or is neither an integer nor null.
-pub fn time(row: &Row, column: usize) -> Result<Value, DbError> {
+pub fn time(row: &jobs::db::Row, column: usize) -> Result<Value, jobs::DbError> {
     Ok(row.get::<Option<i64>>(column)?.map(show_time).into())
 }
 
-/// A time as RFC 3339, in seconds.
 #[must_use]
 pub fn show_time(unix_ms: i64) -> String {
-    text::time::show(unix_ms.max(0).cast_unsigned())
+    Timestamp::from_millis(unix_ms).to_string()
 }

@@ -1,17 +1,17 @@
-//! What the APIs of services with a database have in common.
-//!
-//! - [`Refusal`]: why a request is refused, and [`with_own_errors`]: the error response.
-//! - [`object`]: objects in requests. [`checks`]: single values.
-//! - [`stored`]: transactions, and JSON in columns.
-//! - [`chain`]: what led to a request, so that loops through our own services end.
+//! Keeps the released paths of items that live in `api-common`, `error`, `clock` and `service`. Depend on those instead.
 
-pub mod chain;
 pub mod checks;
-mod errors;
-pub mod object;
 mod refusal;
 pub mod stored;
 
-pub use errors::{describe, with_own_errors};
+pub use api_common::{chain, object};
 pub use refusal::Refusal;
+pub use service::http::with_coded_errors as with_own_errors;
 pub use stored::Store;
+
+/// [`service::http::ApiError::coded`], as JSON.
+#[must_use]
+pub fn describe(error: &service::http::ApiError) -> (http::StatusCode, serde_json::Value) {
+    let (status, body) = error.coded();
+    (status, serde_json::json!(body))
+}

@@ -1,9 +1,8 @@
-//! Why requests are refused.
+//! The released form of [`Error`].
 
+use error::Error;
 use jobs::DbError;
 use service::http::ApiError;
-
-use crate::errors::KIND;
 
 /// Why a request is refused. The API turns it into an error response.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -59,29 +58,22 @@ impl Refusal {
     }
 }
 
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Invalid { field, issue } => Self::invalid(field, issue),
+            Refusal::NotFound(message) => Self::not_found(message),
+            Refusal::Conflict(message) => Self::conflict(message),
+            Refusal::OtherBody(owner) => Self::key_reused(owner),
+            Refusal::Failed(cause) => Self::internal(cause),
+            Refusal::Db(cause) => cause.into(),
+        }
+    }
+}
+
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
-        let text = refusal.to_string();
-        match refusal {
-            Refusal::Invalid { field, issue } => Self::malformed(text).with("field", field).with("issue", issue),
-            Refusal::NotFound(_) => Self::not_found(text),
-            Refusal::Conflict(_) => Self::conflict(text),
-            Refusal::OtherBody(_) => Self::invalid(text).with(KIND, "IDEMPOTENCY_KEY_REUSED"),
-            // The text of these errors names tables, hosts and files. It is for the operator, who finds it by the request's id.
-            Refusal::Failed(_) | Refusal::Db(DbError::Conflict(_) | DbError::Unexpected(_)) => {
-                tracing::error!(error = text, "a request failed");
-                Self::internal("an internal error occurred; the service's log has the details")
-            }
-            Refusal::Db(DbError::Unavailable(_)) => {
-                tracing::warn!(error = text, "a request failed");
-                Self::unavailable("the database is unavailable; retry later").retry_after_sec(1)
-            }
-            Refusal::Db(DbError::OutcomeUnknown(_)) => {
-                tracing::warn!(error = text, "the outcome of a request is unknown");
-                Self::outcome_unknown("the database did not confirm the change, which may or may not have taken effect")
-                    .retry_after_sec(1)
-            }
-        }
+        Error::from(refusal).into()
     }
 }
 

@@ -23,7 +23,6 @@
 
 pub mod auth;
 pub mod bucket;
-pub mod clock;
 pub mod door;
 pub mod files;
 pub mod http;
@@ -44,4 +43,4 @@ pub use program::Running;
 pub use settings::{secrets, wrap};
 pub use shutdown::Shutdown;
 pub use tasks::{Heartbeat, Tasks};
-pub use {logging, settings, tls};
+pub use {clock, logging, settings, tls};

@@ -1,7 +1,13 @@
 //! Dates, and the times in logs. The parsers are written by hand, because the formats are fixed and every line has a time.
+//! The calendar is jiff's.
+
+use jiff::SignedDuration;
+use jiff::civil::Date;
 
 /// Milliseconds in a day.
 const MS_PER_DAY: i64 = 86_400_000;
+/// The day of Unix time 0.
+const EPOCH: Date = Date::constant(1970, 1, 1);
 
 /// Parses a time such as `2026-11-21T21:49:14.123456789Z`, which Docker and others put in front of lines. It may have
 /// any number of decimals, and a zone such as `Z`, `+01:00` or `+0100`. Returns Unix milliseconds and the length of the
@@ -88,48 +94,25 @@ fn number(text: &[u8], at: usize, len: usize) -> Option<i64> {
     })
 }
 
-/// Converts a date to days since 1970-01-01. Years begin in March here, so that the leap day comes last.
+/// Converts a date from 1970 on to days since 1970-01-01.
 fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    if !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    let from_march = (month + 9) % 12;
-    let year_from_march = if month < 3 { year - 1 } else { year };
-    let leap_days = year_from_march.div_euclid(4) - year_from_march.div_euclid(100) + year_from_march.div_euclid(400);
-    // From March on, the lengths of the months repeat: 31 30 31 30 31, which is 153 days. From March of year 0 to 1970
-    // there are 719,468 days.
-    let days = 365 * year_from_march + leap_days + (153 * from_march + 2) / 5 + day - 1 - 719_468;
-    // Not every month has a day 29, 30 or 31.
-    let is_there = || {
-        let (_, _, found) = civil(u64::try_from(days).ok()?);
-        (found == day.unsigned_abs()).then_some(())
-    };
-    if day > 28 {
-        is_there()?;
-    }
-    Some(days)
+    let date = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?).ok()?;
+    (date >= EPOCH).then(|| date.duration_since(EPOCH).as_hours() / 24)
 }
 
-/// Converts days since 1970-01-01 to year, month (1 to 12) and day. Years begin in March here, so that the leap day
-/// comes last.
+/// Converts days since 1970-01-01 to year, month (1 to 12) and day.
 #[must_use]
 pub fn civil(days: u64) -> (u64, u64, u64) {
-    const DAYS_TO_1970_FROM_MARCH_0: u64 = 719_468;
+    // jiff ends with the year 9999, but the calendar repeats every 400 years.
     const DAYS_PER_400_YEARS: u64 = 146_097;
-    let days = days + DAYS_TO_1970_FROM_MARCH_0;
-    let (era, day_of_era) = (days / DAYS_PER_400_YEARS, days % DAYS_PER_400_YEARS);
-    // Removes the leap days so far: one every 4 years, except every 100 years, but again every 400 years.
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    // From March on, the lengths of the months repeat: 31 30 31 30 31, which is 153 days.
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 {
-        month_from_march + 3
-    } else {
-        month_from_march - 9
-    };
-    (era * 400 + year_of_era + u64::from(month <= 2), month, day)
+    let (cycles, days) = (days / DAYS_PER_400_YEARS, days % DAYS_PER_400_YEARS);
+    let date = EPOCH.saturating_add(SignedDuration::from_hours(days.cast_signed() * 24));
+    let year = cycles * 400 + u64::from(date.year().unsigned_abs());
+    (
+        year,
+        date.month().unsigned_abs().into(),
+        date.day().unsigned_abs().into(),
+    )
 }
 
 /// Reads `500ms`, `300s`, `5m`, `24h`, `30d` or a number of seconds, as milliseconds. The caller checks the range.
@@ -210,5 +193,6 @@ mod tests {
         assert_eq!(civil(19_782), (2024, 2, 29));
         assert_eq!(civil(47_540), (2100, 2, 28));
         assert_eq!(civil(47_541), (2100, 3, 1));
+        assert_eq!(civil(2_932_897), (10_000, 1, 1));
     }
 }

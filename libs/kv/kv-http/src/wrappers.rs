@@ -2,12 +2,10 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, Request};
-use axum::http::StatusCode;
 use kv_api::{CasRequest, PutBody, RawValue, ReceivedBatch, ReceivedOp};
 use serde::de::DeserializeOwned;
-use service::http::{ApiError, Json, Warnings, body_text, packed};
+use service::http::{ApiError, Json, Warnings};
 
 use crate::checks::{IGNORED_NAMES_MAX, ignored_limit};
 use crate::limits::Call;
@@ -49,21 +47,16 @@ pub struct CheckedJson<T>(pub T);
 impl<T: ChangeBody, S: Send + Sync> FromRequest<S> for CheckedJson<T> {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
-        let (packed, warnings) = (packed(request.headers()), Warnings::of(request.extensions()));
-        let (parts, body) = request.into_parts();
-        let bytes = Bytes::from_request(Request::from_parts(parts.clone(), body), state).await;
-        let bytes = bytes.map_err(|rejection| match rejection.status() {
-            StatusCode::PAYLOAD_TOO_LARGE => ApiError::too_large("the request body is larger than this server takes"),
-            status => ApiError::new(status, rejection.body_text()),
-        })?;
-        let Json(body) = Json::<T>::from_request(Request::from_parts(parts, Body::from(bytes.clone())), state).await?;
-        let unknown = warnings.unknown_paths();
-        // Only a request with unknown fields is parsed twice.
-        if !unknown.is_empty() || body.ops().iter().any(|op| !op.ignored.is_empty()) {
-            Search::default().body(&body, &body_text(packed, &bytes, 0)?, &unknown)?;
-        }
-        Ok(Self(body))
+    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+        let check = |body: &T, text: &[u8], warnings: &Warnings| {
+            let unknown = warnings.unknown_paths();
+            // Only a request with unknown fields is parsed twice.
+            if unknown.is_empty() && body.ops().iter().all(|op| op.ignored.is_empty()) {
+                return Ok(());
+            }
+            Search::default().body(body, text, &unknown)
+        };
+        Json::checked(request, check).await.map(|Json(body)| Self(body))
     }
 }
 

@@ -28,3 +28,26 @@ impl DbError {
         Self::Unavailable("it is closed".to_owned())
     }
 }
+
+impl From<DbError> for error::Error {
+    fn from(cause: DbError) -> Self {
+        match cause {
+            DbError::Conflict(_) | DbError::Unexpected(_) => Self::internal(cause),
+            DbError::Unavailable(_) => Self::unavailable("the database is unavailable; retry later").with_cause(cause),
+            DbError::OutcomeUnknown(_) => {
+                Self::outcome_unknown("the database did not confirm the change, which may or may not have taken effect")
+                    .with_cause(cause)
+            }
+        }
+    }
+}
+
+/// For transactions whose caller handles only [`DbError`].
+impl From<error::Error> for DbError {
+    fn from(error: error::Error) -> Self {
+        error
+            .cause_as()
+            .cloned()
+            .unwrap_or_else(|| Self::Unexpected(error.to_string()))
+    }
+}

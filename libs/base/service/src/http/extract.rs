@@ -29,18 +29,31 @@ where
 {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
+    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+        Self::checked(request, |_, _, _| Ok(())).await
+    }
+}
+
+impl<T: DeserializeOwned> Json<T> {
+    /// Reads the body as the extractor does, then calls `check` with its value, its UTF-8 text and its warnings.
+    ///
+    /// # Errors
+    /// Those of the extractor and of `check`.
+    pub async fn checked(
+        request: Request,
+        check: impl FnOnce(&T, &[u8], &Warnings) -> Result<(), ApiError>,
+    ) -> Result<Self, ApiError> {
         let (packed, warnings) = (packed(request.headers()), Warnings::of(request.extensions()));
-        let bytes = Bytes::from_request(request, state)
-            .await
-            .map_err(|rejection| match rejection.status() {
-                StatusCode::PAYLOAD_TOO_LARGE => {
-                    ApiError::too_large("the request body is larger than this server takes")
-                }
-                status => ApiError::new(status, rejection.body_text()),
-            })?;
-        // Compressed bodies are refused, because they could be far larger than the server's limits once unpacked.
-        parse_json(&body_text(packed, &bytes, 0)?, &warnings).map(Json)
+        let bytes = Bytes::from_request(request, &()).await;
+        let bytes = bytes.map_err(|rejection| match rejection.status() {
+            StatusCode::PAYLOAD_TOO_LARGE => ApiError::too_large("the request body is larger than this server takes"),
+            status => ApiError::new(status, rejection.body_text()),
+        })?;
+        // Compressed bodies are rejected, because they could be far larger than the server's limits once unpacked.
+        let text = body_text(packed, &bytes, 0)?;
+        let value = parse_json(&text, &warnings)?;
+        check(&value, &text, &warnings)?;
+        Ok(Self(value))
     }
 }
 
@@ -128,7 +141,7 @@ fn parse_json<T: DeserializeOwned>(bytes: &[u8], warnings: &Warnings) -> Result<
         let inner = error.into_inner();
         match inner.classify() {
             serde_json::error::Category::Data if path == "." => ApiError::invalid(inner.to_string()),
-            serde_json::error::Category::Data => ApiError::invalid(format!("{path}: {inner}")).with("field", path),
+            serde_json::error::Category::Data => ApiError::invalid(format!("{path}: {inner}")).with_field(path),
             _ => not_json(bytes, &inner),
         }
     })?;
@@ -166,7 +179,7 @@ where
                 let text = rejection.body_text();
                 let error = ApiError::invalid(text.as_str());
                 match quoted(&text) {
-                    Some(field) => error.with("field", field),
+                    Some(field) => error.with_field(field),
                     None => error,
                 }
             })
@@ -192,7 +205,7 @@ where
     }
 }
 
-/// The name in a text like "duplicate field `limit`".
+/// The name in a text like "duplicate field `limit`". serde's errors give it in no other form.
 fn quoted(text: &str) -> Option<&str> {
     text.split('`').nth(1)
 }

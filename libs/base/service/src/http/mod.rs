@@ -1,5 +1,6 @@
 //! HTTP for all servers: JSON in and out, errors as `{"detail": …}`, limits, and a graceful stop.
 
+mod coded_errors;
 mod error;
 mod event_stream;
 mod extract;
@@ -18,6 +19,8 @@ mod warnings;
 mod write_timeout;
 
 pub use crate::auth::Answer;
+pub use api_common::nearest;
+pub use coded_errors::with_coded_errors;
 pub use error::ApiError;
 pub use event_stream::event_stream;
 pub use extract::{Json, Packed, Path, Query, body_text, not_json, packed};
@@ -30,4 +33,4 @@ pub use short_cut::{ShortCut, ShortCuts};
 pub use table::{Routes, Table};
 pub use traced::Traced;
 pub use upgrade::{Socket, Upgrade};
-pub use warnings::{FixedBody, WARNING_HEADER, Warnings, nearest};
+pub use warnings::{FixedBody, WARNING_HEADER, Warnings};

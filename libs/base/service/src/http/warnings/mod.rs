@@ -23,10 +23,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-pub use self::names::nearest;
 use self::names::{Kind, Unknown};
 pub use self::response::{FixedBody, WARNING_HEADER};
-use self::watch::{Trail, field_names};
+use self::watch::Trail;
 use super::error::ApiError;
 
 /// Most warnings in one response.
@@ -89,7 +88,7 @@ impl Warnings {
 
     /// Declares the fields of `T` as the route's parameters. A type without fixed names, such as a map, takes any.
     pub(super) fn parameters_of<T: DeserializeOwned>(&self) {
-        match field_names::<T>() {
+        match api_common::field_names::<T>() {
             Some(known) => self.parameters(known),
             None => self.notes().query = None,
         }

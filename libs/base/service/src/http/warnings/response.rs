@@ -28,7 +28,7 @@ pub(super) async fn with_warnings(response: Response, warnings: Vec<String>) -> 
     add_headers(&mut head.headers, &warnings);
     // Services with their own error format build the body anew from this extension.
     if let Some(error) = head.extensions.remove::<ApiError>() {
-        head.extensions.insert(error.with("warnings", warnings.clone()));
+        head.extensions.insert(error.with_warnings(warnings.clone()));
     }
     let content_type = head.headers.get(CONTENT_TYPE);
     let is_json = content_type.is_some_and(|content_type| content_type.as_bytes().starts_with(b"application/json"));

@@ -7,10 +7,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use error::{Error, Result};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 
-use crate::Refusal;
 use crate::checks::hash_of;
 
 /// The header that carries a chain: `WEBHOOKS`, or `WEBHOOKS.ORIGIN.LAST.DEFINITION.DEFINITION…` once it has a workflow.
@@ -62,14 +62,14 @@ impl Chain {
     /// The chain of a request; empty without the header.
     ///
     /// # Errors
-    /// [`Refusal::Invalid`]
-    pub fn from_headers(headers: &HeaderMap) -> Result<Self, Refusal> {
+    /// [`Error::invalid`]
+    pub fn from_headers(headers: &HeaderMap) -> Result<Self> {
         let Some(value) = headers.get(HEADER) else {
             return Ok(Self::default());
         };
         let text = String::from_utf8_lossy(&value.as_bytes()[..value.len().min(TEXT_MAX_BYTES + 1)]);
         text.parse()
-            .map_err(|error| Refusal::invalid("DroneDispatch-Chain", format!("{text:?}; {error}")))
+            .map_err(|error| Error::invalid("DroneDispatch-Chain", format!("{text:?}; {error}")))
     }
 
     /// Sets the header of an outgoing request, replacing any value that it has.

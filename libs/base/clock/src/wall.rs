@@ -1,7 +1,53 @@
-//! The wall clock, passed to everything that depends on it.
+//! The wall clock.
 
+use std::fmt;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
+
+use crate::Timestamp;
+
+/// The system's time at full precision, without the test offset of [`system_clock`].
+#[must_use]
+pub fn since_epoch() -> Duration {
+    // A time before 1970 becomes 1970. Servers reject such a clock with a clear error.
+    UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// [`since_epoch`] in seconds.
+#[must_use]
+pub fn unix_sec() -> f64 {
+    since_epoch().as_secs_f64()
+}
+
+/// A source of [`Timestamp`]s.
+#[derive(Clone)]
+pub struct Clock(pub WallClock);
+
+impl Clock {
+    /// See [`system_clock`].
+    #[must_use]
+    pub fn system() -> Self {
+        Self(system_clock())
+    }
+
+    /// The current time.
+    #[must_use]
+    pub fn timestamp(&self) -> Timestamp {
+        Timestamp::from_millis(self.now())
+    }
+
+    /// The current time in Unix milliseconds.
+    #[must_use]
+    pub fn now(&self) -> i64 {
+        i64::try_from((self.0)()).unwrap_or(i64::MAX)
+    }
+}
+
+impl fmt::Debug for Clock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Clock")
+    }
+}
 
 /// A source of wall-clock time, in Unix milliseconds. Tests pass their own.
 pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -15,9 +61,7 @@ pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
 pub fn system_clock() -> WallClock {
     let offset_ms = offset_ms();
     Arc::new(move || {
-        // A time before 1970 becomes 1970. Servers refuse such a clock with a clear error.
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX);
+        let now = u64::try_from(since_epoch().as_millis()).unwrap_or(u64::MAX);
         now.saturating_add_signed(offset_ms())
     })
 }
@@ -25,14 +69,14 @@ pub fn system_clock() -> WallClock {
 /// The test offset of [`system_clock`] in milliseconds, for clocks of another precision. Always 0 without debug assertions.
 pub fn offset_ms() -> impl Fn() -> i64 + Send + Sync + 'static {
     #[cfg(debug_assertions)]
-    return bent::offset_ms();
+    return test_offset::offset_ms();
     #[cfg(not(debug_assertions))]
     || 0
 }
 
 /// For test builds only: the offset in the file that `TEST_CLOCK_OFFSET_FILE` names.
 #[cfg(debug_assertions)]
-mod bent {
+mod test_offset {
     use std::path::PathBuf;
     use std::sync::{Mutex, PoisonError};
     use std::time::{Duration, Instant};

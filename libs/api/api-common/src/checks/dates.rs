@@ -1,20 +1,22 @@
 //! Dates, times and periods in requests.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use crate::Refusal;
+use clock::Timestamp;
+use error::{Error, Result};
 
-const DAY_MS: i64 = 86_400_000;
+const DAY: Duration = Duration::from_hours(24);
 /// The length of `2026-12-01`.
 const DAY_BYTES: usize = 10;
 const EXPECTED: &str = "expected a date such as 2026-12-01 or 2026-12-01T09:30:00Z";
 
-/// What a text denotes, in Unix milliseconds.
+/// What a text denotes.
 #[derive(Debug, Clone, Copy)]
 enum Moment {
     /// The whole day that starts then.
-    Day(i64),
-    Instant(i64),
+    Day(Timestamp),
+    Instant(Timestamp),
 }
 
 /// Why a text denotes no time.
@@ -33,40 +35,40 @@ enum DateError {
     Impossible,
 }
 
-/// Reads a time with its zone, or the start of a day, in Unix milliseconds. A day without an offset is in UTC.
+/// Reads a time with its zone, or the start of a day. A day without an offset is in UTC.
 ///
 /// # Errors
-/// [`Refusal::Invalid`]
-pub fn date(field: &str, text: &str) -> Result<i64, Refusal> {
-    let (Moment::Day(ms) | Moment::Instant(ms)) = read(field, text)?;
-    Ok(ms)
+/// [`Error::invalid`]
+pub fn date(field: &str, text: &str) -> Result<Timestamp> {
+    let (Moment::Day(time) | Moment::Instant(time)) = read(field, text)?;
+    Ok(time)
 }
 
 /// Reads a period from two fields, each given with its name. A day as the end includes that day; a time as the end is
 /// excluded, so that adjacent periods do not overlap. A missing field leaves its side open.
 ///
 /// # Errors
-/// [`Refusal::Invalid`], also if the period ends before it starts.
+/// [`Error::invalid`], also if the period ends before it starts.
 pub fn period(
     (from_field, from): (&str, Option<&str>),
     (to_field, to): (&str, Option<&str>),
-) -> Result<Range<i64>, Refusal> {
-    let start = from.map_or(Ok(0), |from| date(from_field, from))?;
-    let Some(to) = to else { return Ok(start..i64::MAX) };
+) -> Result<Range<Timestamp>> {
+    let start = from.map_or(Ok(Timestamp::EPOCH), |from| date(from_field, from))?;
+    let Some(to) = to else { return Ok(start..Timestamp::MAX) };
     let (end, is_reversed) = match read(to_field, to)? {
-        Moment::Day(day) => (day + DAY_MS, day + DAY_MS <= start),
+        Moment::Day(day) => (day + DAY, day + DAY <= start),
         Moment::Instant(end) => (end, end < start),
     };
     if is_reversed {
         let from = from.unwrap_or_default();
         let issue = format!("{to:?} is before {from_field}, {from:?}; expected the same or a later date");
-        return Err(Refusal::invalid(to_field, issue));
+        return Err(Error::invalid(to_field, issue));
     }
     Ok(start..end)
 }
 
-fn read(field: &str, text: &str) -> Result<Moment, Refusal> {
-    parse(&text.trim().to_ascii_uppercase()).map_err(|error| Refusal::invalid(field, format!("{text:?}; {error}")))
+fn read(field: &str, text: &str) -> Result<Moment> {
+    parse(&text.trim().to_ascii_uppercase()).map_err(|error| Error::invalid(field, format!("{text:?}; {error}")))
 }
 
 fn parse(text: &str) -> Result<Moment, DateError> {
@@ -91,7 +93,7 @@ fn parse(text: &str) -> Result<Moment, DateError> {
     instant(day, clock, zone).map(Moment::Instant)
 }
 
-fn instant(day: &str, clock: &str, zone: &str) -> Result<i64, DateError> {
+fn instant(day: &str, clock: &str, zone: &str) -> Result<Timestamp, DateError> {
     let (whole, fraction) = clock.split_once('.').unwrap_or((clock, ""));
     let clock = if has_form(clock, "00:00") {
         format!("{clock}:00")
@@ -102,7 +104,7 @@ fn instant(day: &str, clock: &str, zone: &str) -> Result<i64, DateError> {
     };
     let text = format!("{day}T{clock}{}", offset(zone)?);
     let (ms, _) = text::time::rfc3339(text.as_bytes()).ok_or(DateError::Impossible)?;
-    Ok(ms.cast_signed())
+    Ok(Timestamp::from_millis(ms.cast_signed()))
 }
 
 /// A zone as `Z`, `+01:00` or `+0100`.
@@ -131,7 +133,6 @@ fn has_form(text: &str, form: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checks::show_time;
 
     #[test]
     fn the_usual_spellings_are_read() {
@@ -147,7 +148,7 @@ mod tests {
             ("2026-12-01t09:30z", "2026-12-01T09:30:00Z"),
             ("2028-02-29", "2028-02-29T00:00:00Z"),
         ] {
-            assert_eq!(show_time(date("at", text).unwrap()), expected, "{text}");
+            assert_eq!(date("at", text).unwrap().to_string(), expected, "{text}");
         }
     }
 
@@ -178,7 +179,7 @@ mod tests {
     fn a_period_includes_its_last_day_and_cannot_be_reversed() {
         let hours = |from, to| {
             let period = period(("from", Some(from)), ("to", Some(to)));
-            period.map(|period| (period.end - period.start) / 3_600_000)
+            period.map(|period| period.end.since(period.start).as_secs() / 3_600)
         };
         assert_eq!(hours("2026-12-01", "2026-12-01").unwrap(), 24);
         assert_eq!(hours("2026-12-01T18:00:00Z", "2026-12-01").unwrap(), 6);
@@ -188,6 +189,9 @@ mod tests {
             let error = hours("2026-12-02", to).unwrap_err().to_string();
             assert!(error.starts_with("to: ") && error.contains("before from"), "{error}");
         }
-        assert_eq!(period(("from", None), ("to", None)).unwrap(), 0..i64::MAX);
+        assert_eq!(
+            period(("from", None), ("to", None)).unwrap(),
+            Timestamp::EPOCH..Timestamp::MAX
+        );
     }
 }

@@ -1,0 +1,11 @@
+//! The wall clock and its timestamps.
+//!
+//! Code whose behaviour depends on the time takes a [`Clock`], so that tests can pass their own. Code that only labels
+//! something with the time calls [`since_epoch`].
+
+pub mod millis;
+mod timestamp;
+mod wall;
+
+pub use timestamp::Timestamp;
+pub use wall::{Clock, WallClock, offset_ms, since_epoch, system_clock, unix_sec};
