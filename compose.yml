@@ -125,13 +125,10 @@ services:
       - "${BIND_ADDR:-127.0.0.1}:${RABBIT_PORT:-5672}:5672"
       - "${BIND_ADDR:-127.0.0.1}:${RABBIT_UI_PORT:-15672}:15672"
     healthcheck:
-      # `ping` would answer before the listener does.
-      test: ["CMD", "rabbitmq-diagnostics", "-q", "check_port_connectivity"]
-      # It costs a second of processor time.
-      interval: 30s
-      timeout: 15s
-      retries: 5
-      start_period: 30s
+      <<: *healthcheck
+      # The port opens at the end of the start. `rabbitmq-diagnostics` would cost a second of processor time for each check.
+      test: ["CMD", "bash", "-c", ": </dev/tcp/127.0.0.1/5672"]
+      start_period: 120s
 
   kvstore_a:
     <<: *kvstore
