@@ -7,7 +7,7 @@ use register::change::{self, Answer, Command};
 use register::message::{Reply, Request};
 use register::{Ballot, Key, RequestId, acceptor};
 
-use super::StoreError;
+use super::error::StoreError;
 use super::job::Origin;
 use super::node_row::NodeRow;
 use super::rows::{self, KeyChange, KeyRow, Stored};

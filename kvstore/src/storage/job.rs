@@ -6,7 +6,7 @@ use register::message::{Reply, Request};
 use register::{Epoch, Key, RequestId};
 use tokio::sync::oneshot;
 
-use super::StoreError;
+use super::error::StoreError;
 
 /// Who sent a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,7 +14,7 @@
 //!
 //! Where to find what:
 //! - `open`: opening the files, and the errors at start. `schema`: the tables. `rows`, `node_row`: the columns.
-//! - `writer`, `batch`: group commit. `node_job`: requests about the node itself. `recovery`, `wal`: reopening the files after a failed sync.
+//! - `thread`, `writer`, `batch`: group commit. `node_job`: requests about the node itself. `recovery`: reopening the files after a failed sync.
 //! - `log`: the commit log, where every commit goes first. `heap`: the files that hold the records from then on. `checkpoint`: keeps
 //!   SQLite's own log short.
 //! - `view`: the committed state that readers see. `cache`: the LRU cache. `reader`: reads that may wait for the disk. `pages`: lists.
@@ -39,8 +39,10 @@ mod reading;
 mod recovery;
 mod rows;
 mod schema;
+mod shared;
 #[cfg(test)]
 mod tests;
+mod thread;
 mod tree;
 mod view;
 mod writer;
@@ -52,8 +54,8 @@ use std::time::Duration;
 
 use register::change::{Answer, Command};
 use register::membership::{NodeRequest, NodeStatus};
-use register::message::{PageRecord, Reply, Request};
-use register::{Ballot, Epoch, Key, RequestId, Standing};
+use register::message::{Reply, Request};
+use register::{Epoch, Key, RequestId};
 use service::clock::WallClock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -63,8 +65,9 @@ pub use error::{RingError, StoreError};
 pub use feed::FeedPage;
 pub use health::Trouble;
 pub use metrics::StoreMetrics;
+pub use node_job::MAX_PEERS;
 pub use open::OpenError;
-pub use pages::MAX_PAGE_BYTES;
+pub use pages::{MAX_PAGE_BYTES, Page, ScanPage};
 pub use rows::Stored;
 pub use view::Progress;
 
@@ -72,12 +75,12 @@ use crate::clock::NodeClock;
 use checkpoint::Checkpoints;
 use feed::Feed;
 use health::Health;
-use heap::Fingerprints;
+use heap::{Fingerprints, LiveRecords};
 use job::{Job, Origin};
 use log::Unapplied;
 use open::Loaded;
 use reader::Readers;
-use recovery::Shared;
+use shared::Shared;
 use tree::SharedTree;
 use view::View;
 use writer::Writer;
@@ -90,9 +93,6 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the sender of a queued job waits for its answer. After that the outcome is unknown.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Most nodes remembered: far more than a cluster has.
-pub const MAX_PEERS: usize = 256;
 
 /// How a store is opened.
 #[derive(Clone)]
@@ -117,40 +117,6 @@ impl std::fmt::Debug for StoreOptions {
             .field("cache", &self.cache)
             .finish_non_exhaustive()
     }
-}
-
-/// One page of records, read from one snapshot.
-#[derive(Debug, Clone)]
-pub struct Page {
-    /// The records.
-    pub records: Vec<PageRecord>,
-    /// True when there is nothing after the last record.
-    pub end: bool,
-    /// The node's floor in that snapshot.
-    pub floor: Ballot,
-    /// The number of the last change in that snapshot.
-    pub commit: u64,
-    /// The node's incarnation in that snapshot.
-    pub incarnation: u64,
-    /// Whether the node voted in that snapshot.
-    pub standing: Standing,
-}
-
-/// One page of a scan, read from one snapshot.
-#[derive(Debug, Clone)]
-pub struct ScanPage {
-    /// The encoded records ([`register::scan::ScanRecord`]), one after the other.
-    pub records: Vec<u8>,
-    /// The number of records.
-    pub count: u32,
-    /// As in [`Page`].
-    pub end: bool,
-    /// As in [`Page`].
-    pub floor: Ballot,
-    /// As in [`Page`].
-    pub incarnation: u64,
-    /// As in [`Page`].
-    pub standing: Standing,
 }
 
 /// The node's store. Clones share it.
@@ -224,7 +190,7 @@ impl Store {
         let (jobs, queue) = mpsc::channel(QUEUE_JOBS);
         let thread = std::thread::Builder::new()
             .name("kv-writer".to_owned())
-            .spawn(move || writer.run(queue));
+            .spawn(move || thread::run(writer, queue));
         let thread = thread.map_err(|source| OpenError::Thread { source })?;
         let writer = Arc::new(Mutex::new(Some(thread)));
         Ok(Self {

@@ -6,12 +6,15 @@ use register::hashing::HashTree;
 use register::membership::{self, DropRecords, NodeRequest, NodeStatus};
 use register::{Ballot, Epoch, Key, Standing};
 
+use super::error::{RingError, StoreError};
 use super::heap::HeapError;
 use super::job::CommitError;
 use super::node_row;
 use super::rows;
 use super::writer::{Writer, not_written};
-use super::{MAX_PEERS, RingError, StoreError};
+
+/// Most nodes remembered: far more than a cluster has.
+pub const MAX_PEERS: usize = 256;
 
 /// Records examined per query of table `keys`. Some of them are then deleted from the table.
 const DROPPED_AT_ONCE: i64 = 1_024;

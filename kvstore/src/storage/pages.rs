@@ -10,7 +10,7 @@ use std::sync::Arc;
 use register::hashing::{self, partition_of_text};
 use register::message::{List, PageRecord};
 use register::scan::{BallotBytes, Partitions, ScanRange, ScanRecord, ScanValue};
-use register::{Ballot, Key, State};
+use register::{Ballot, Key, Standing, State};
 use rusqlite::{Connection, Params, params};
 
 use super::heap::{Fingerprint, HeapError, IndexEntry, RecordLocation, Segments, Window};
@@ -18,7 +18,6 @@ use super::log::Unapplied;
 use super::node_row::NodeRow;
 use super::rows::{self, Stored, unsigned};
 use super::view::View;
-use super::{Page, ScanPage};
 
 /// A page ends early once its values exceed this many bytes, so that no answer grows without bound.
 pub const MAX_PAGE_BYTES: usize = 4 * 1024 * 1024;
@@ -28,6 +27,40 @@ const LOOKED_UP_KEYS: usize = if cfg!(test) { 2 } else { 256 };
 
 /// Keys that a walk visits in one snapshot, whether it selects them or not. This takes a few milliseconds.
 const MAX_VISITED_KEYS: usize = 4_096;
+
+/// One page of records, read from one snapshot.
+#[derive(Debug, Clone)]
+pub struct Page {
+    /// The records.
+    pub records: Vec<PageRecord>,
+    /// True when there is nothing after the last record.
+    pub end: bool,
+    /// The node's floor in that snapshot.
+    pub floor: Ballot,
+    /// The number of the last change in that snapshot.
+    pub commit: u64,
+    /// The node's incarnation in that snapshot.
+    pub incarnation: u64,
+    /// Whether the node voted in that snapshot.
+    pub standing: Standing,
+}
+
+/// One page of a scan, read from one snapshot.
+#[derive(Debug, Clone)]
+pub struct ScanPage {
+    /// The encoded records ([`register::scan::ScanRecord`]), one after the other.
+    pub records: Vec<u8>,
+    /// The number of records.
+    pub count: u32,
+    /// As in [`Page`].
+    pub end: bool,
+    /// As in [`Page`].
+    pub floor: Ballot,
+    /// As in [`Page`].
+    pub incarnation: u64,
+    /// As in [`Page`].
+    pub standing: Standing,
+}
 
 /// The range of keys that a list covers.
 struct KeyRange<'a> {

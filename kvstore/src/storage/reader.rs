@@ -19,11 +19,11 @@ use register::scan::ScanRange;
 use rusqlite::{Connection, TransactionBehavior};
 use tokio::sync::Semaphore;
 
+use super::error::StoreError;
 use super::heap::{HeapError, RecordLocation, Window};
-use super::pages::{self, RecordSnapshot, Walk};
+use super::pages::{self, Page, RecordSnapshot, ScanPage, Walk};
 use super::rows::Stored;
 use super::view::View;
-use super::{Page, ScanPage, StoreError};
 
 /// Calls that may wait for the disk at a time, and connections for lists. Further calls queue.
 pub(crate) const THREADS: usize = 4;

@@ -7,11 +7,13 @@ use register::message::{List, Reply, Request};
 use register::scan::ScanRange;
 use register::{Key, acceptor};
 
+use super::Store;
+use super::error::StoreError;
 use super::feed::FeedPage;
+use super::pages::{Page, ScanPage};
 use super::reader::ReadTarget;
 use super::rows::Stored;
 use super::view::{Lookup, Lookups};
-use super::{Page, ScanPage, Store, StoreError};
 
 /// A record, if there is one.
 type RecordResult = Result<Option<Arc<Stored>>, StoreError>;

@@ -23,40 +23,17 @@
 //! was written. Lists and changes fail. If the disk does not recover, every further change triggers another attempt, and so do the probes
 //! of the node's health check.
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use rusqlite::Connection;
 
 use super::checkpoint::Checkpoints;
-use super::feed::Feed;
-use super::health::Health;
 use super::heap;
 use super::log::Unapplied;
-use super::metrics::StoreMetrics;
 use super::open::{self, Loaded, OpenError, rewrite_log};
-use super::reader::Readers;
-use super::tree::SharedTree;
-use super::view::View;
+use super::shared::Shared;
 use super::writer::Writer;
-use crate::clock::NodeClock;
-
-/// The parts of the writer that others share. They stay while its files are closed.
-pub(crate) struct Shared {
-    /// The database file.
-    pub(crate) path: PathBuf,
-    pub(crate) readers: Readers,
-    pub(crate) view: Arc<View>,
-    pub(crate) tree: Arc<SharedTree>,
-    pub(crate) feed: Arc<Feed>,
-    pub(crate) clock: NodeClock,
-    pub(crate) metrics: StoreMetrics,
-    /// Informed of every commit, and of checkpoints that fail.
-    pub(crate) health: Arc<Health>,
-    /// Keeps other processes out for as long as this one may write.
-    pub(crate) _lock: File,
-}
 
 /// The writer, with open files or without.
 pub(crate) enum Files {

@@ -19,7 +19,9 @@ use register::message::Request;
 use register::{Ballot, Epoch, Key, Standing};
 
 use super::cache::{Cache, CacheLimits};
-use super::heap::{Fingerprint, Fingerprints, HeapChanges, HeapError, Index, IndexEntry, RecordLocation, Segments};
+use super::heap::{
+    Fingerprint, Fingerprints, HeapChanges, HeapError, Index, IndexEntry, LiveRecords, RecordLocation, Segments,
+};
 use super::log::{Unapplied, UnappliedRecord};
 use super::node_row::NodeRow;
 use super::rows::Stored;
@@ -156,17 +158,6 @@ impl View {
         (inner.unapplied.node.turn == turn).then(|| (held(), inner.heap.segments()))
     }
 
-    /// The current index entries of keys.
-    pub(crate) fn held(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>> {
-        let inner = self.lock();
-        keys.map(|key| inner.heap.held(key)).collect()
-    }
-
-    /// Bytes of the records in the heap.
-    pub(crate) fn live_bytes(&self) -> u64 {
-        self.lock().heap.live_bytes()
-    }
-
     /// Publishes a commit: the records it changed (`None`: dropped), its effect on the unapplied records, and the changes of the heap.
     pub(crate) fn show(
         &self,
@@ -223,6 +214,17 @@ impl View {
     fn lock(&self) -> MutexGuard<'_, Inner> {
         // Only running out of memory can panic while the lock is held. `reset` then replaces everything.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl LiveRecords for View {
+    fn live_bytes(&self) -> u64 {
+        self.lock().heap.live_bytes()
+    }
+
+    fn held(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>> {
+        let inner = self.lock();
+        keys.map(|key| inner.heap.held(key)).collect()
     }
 }
 

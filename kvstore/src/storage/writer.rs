@@ -14,22 +14,17 @@ use std::time::Instant;
 use register::membership::Peer;
 use register::{HlcTime, Key};
 use rusqlite::{Connection, ErrorCode};
-use tokio::sync::mpsc;
 
-use super::StoreError;
 use super::batch::{Batch, Changes, is_hint};
 use super::checkpoint::Checkpoints;
-use super::heap::{Heap, HeapChanges, HeapError};
+use super::error::StoreError;
+use super::heap::{Heap, HeapChanges, HeapError, LiveRecords};
 use super::job::{CommitError, Job, PendingReply};
 use super::log::{CommitLog, Unapplied, UnappliedRecord};
 use super::node_row::NodeRow;
 use super::open;
-use super::recovery::{Files, Shared};
 use super::rows::{self, KeyChange, Stored};
-
-/// A batch takes no further job once it has this many requests. Measured on SQLite: groups of 64 are five to thirty times faster than
-/// single rows, and larger groups gain little. The limit leaves room for slow disks. A single job may exceed it.
-pub(crate) const MAX_BATCH_REQUESTS: usize = 256;
+use super::shared::Shared;
 
 /// The thread's state.
 pub(crate) struct Writer {
@@ -69,42 +64,8 @@ impl Writer {
         }
     }
 
-    /// Runs until it is told to stop, or until every sender is gone.
-    pub(crate) fn run(self, mut jobs: mpsc::Receiver<Job>) {
-        let mut files = Files::Open(Box::new(self));
-        let mut batch = Vec::new();
-        while let Some(first) = jobs.blocking_recv() {
-            let mut weight = first.weight();
-            batch.push(first);
-            while weight < MAX_BATCH_REQUESTS
-                && let Ok(job) = jobs.try_recv()
-            {
-                weight += job.weight();
-                batch.push(job);
-            }
-            if batch.iter().any(|job| matches!(job, Job::Stop)) {
-                // New jobs are refused from here on. Jobs in the queue are still done.
-                jobs.close();
-            }
-            // A checkpoint may have failed since the last batch, or the disk may work again.
-            files = match files.recovered() {
-                Files::Open(mut writer) => {
-                    writer.work(&mut batch, weight);
-                    Files::Open(writer).recovered()
-                }
-                closed => {
-                    batch.drain(..).for_each(Job::refuse);
-                    closed
-                }
-            };
-        }
-        if let Files::Open(writer) = files {
-            writer.finish();
-        }
-    }
-
     /// Processes a batch, then keeps SQLite's log short.
-    fn work(&mut self, batch: &mut Vec<Job>, weight: usize) {
+    pub(super) fn work(&mut self, batch: &mut Vec<Job>, weight: usize) {
         let work = catch_unwind(AssertUnwindSafe(|| self.process(batch, weight)));
         if work.is_err() {
             tracing::error!("the storage writer panicked; its batch is answered as unknown");
@@ -130,7 +91,7 @@ impl Writer {
     }
 
     /// Empties SQLite's log and the commit log if the disk works. Otherwise the next start applies them.
-    fn finish(mut self) {
+    pub(super) fn finish(mut self) {
         self.checkpoints.end();
         if !self.is_lost()
             && let Err(error) = self.complete_heap()
@@ -283,7 +244,7 @@ impl Writer {
             node.turn += 1;
         }
         let (end, moves) = self.transact(|writer| {
-            writer.heap.clean(&writer.shared.view)?;
+            writer.heap.clean(writer.shared.view.as_ref())?;
             writer.apply(&share)?;
             if pace.begins {
                 writer.heap.mark(&writer.connection)?;
@@ -313,7 +274,7 @@ impl Writer {
     fn commit_to_heap(&mut self, mut node: NodeRow, slots: &[(Key, KeyChange)]) -> Result<(), CommitError> {
         node.heap_is_complete(self.log.next());
         let ((), moves) = self.transact(|writer| {
-            writer.heap.clean(&writer.shared.view)?;
+            writer.heap.clean(writer.shared.view.as_ref())?;
             let unapplied = writer.shared.view.unapplied();
             writer.apply(&unapplied.all(slots))?;
             let changed = slots.iter().map(|(key, slot)| {

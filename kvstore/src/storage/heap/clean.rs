@@ -2,28 +2,30 @@
 
 use std::sync::Arc;
 
-use super::super::view::View;
-use super::index::Place;
+use super::Heap;
+use super::error::HeapError;
+use super::fingerprint::Fingerprint;
+use super::index::{IndexEntry, Place};
 use super::segment::{Segment, first_entry};
-use super::{Heap, HeapError};
 
-/// Bytes examined for every byte written, while garbage outweighs live records.
-pub(super) const CLEAN_PER_BYTE: u64 = 2;
-
-/// Bytes examined for every dropped record. Deletions write little and leave much garbage.
-pub(super) const CLEAN_PER_REMOVAL: u64 = if cfg!(test) { 64 } else { 4 * 1024 };
 /// Bytes read at a time. The buffer grows for a longer entry.
 const CLEAN_BYTES: usize = if cfg!(test) { 256 } else { 64 * 1024 };
 
-/// Cleaning progress: the index of a part, and how many of its bytes are done. All earlier parts are done.
-pub(super) type Cleaned = (usize, u64);
+/// What cleaning needs to know about the committed records. The index belongs to the readers, not to the heap.
+pub(crate) trait LiveRecords {
+    /// Bytes of the records in the heap.
+    fn live_bytes(&self) -> u64;
+
+    /// The current index entries of keys.
+    fn held(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>>;
+}
 
 impl Heap {
     /// Cleans the next portion if there is enough garbage. Call it before inserting records: a copy must not come after a later record of
     /// its key.
-    pub(crate) fn clean(&mut self, view: &View) -> Result<(), HeapError> {
+    pub(crate) fn clean(&mut self, live: &impl LiveRecords) -> Result<(), HeapError> {
         let wanted = std::mem::take(&mut self.to_clean);
-        if self.bytes() <= 2 * (view.live_bytes() + self.part_bytes) {
+        if self.bytes() <= 2 * (live.live_bytes() + self.part_bytes) {
             return Ok(());
         }
         let (mut done, mut chunk) = (0, vec![0; CLEAN_BYTES]);
@@ -43,7 +45,7 @@ impl Heap {
                 Ok(entries) if entries.is_empty() => chunk.resize(chunk.len() * 2, 0),
                 Ok(entries) => {
                     let taken = entries.iter().map(|entry| entry.bytes.len() as u64).sum::<u64>();
-                    self.copy_live(view, &entries)?;
+                    self.copy_live(live, &entries)?;
                     self.cleaning.1 += taken;
                     done += taken;
                 }
@@ -58,9 +60,9 @@ impl Heap {
     }
 
     /// Copies the entries that are still the current record of their key.
-    fn copy_live(&mut self, view: &View, entries: &[CleanedEntry<'_>]) -> Result<(), HeapError> {
+    fn copy_live(&mut self, live: &impl LiveRecords, entries: &[CleanedEntry<'_>]) -> Result<(), HeapError> {
         let keys: Vec<_> = entries.iter().map(|entry| self.fingerprints.of(entry.key)).collect();
-        let held = view.held(keys.iter().copied());
+        let held = live.held(keys.iter().copied());
         for ((key, entry), held) in keys.into_iter().zip(entries).zip(held) {
             let Some(held) = held.filter(|held| held.place == entry.place) else {
                 continue;

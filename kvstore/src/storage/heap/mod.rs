@@ -15,6 +15,7 @@
 //!   then.
 
 mod clean;
+mod error;
 mod fingerprint;
 mod index;
 mod open;
@@ -31,10 +32,11 @@ use register::Key;
 use rusqlite::Connection;
 
 use super::rows::Stored;
-use clean::{CLEAN_PER_BYTE, CLEAN_PER_REMOVAL, Cleaned};
 use index::{MAX_ENTRY_BYTES, Place};
 use segment::{Entry, Segment};
 
+pub(crate) use clean::LiveRecords;
+pub(crate) use error::HeapError;
 pub(crate) use fingerprint::{Fingerprint, Fingerprints};
 pub(crate) use index::{HeapChanges, Index, IndexEntry, Segments};
 pub(crate) use open::{Opened, segments_beside};
@@ -49,28 +51,14 @@ const MAX_PART_BYTES: u64 = 16 * 1024 * 1024;
 /// Bytes of entries collected before they are written.
 const BUFFER_BYTES: usize = 1024 * 1024;
 
-/// An error of the heap, or of the database beside it.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum HeapError {
-    /// A file cannot be read or written.
-    #[error("{path:?}: {source}")]
-    Io { path: PathBuf, source: std::io::Error },
-    /// A file does not have the expected content.
-    #[error("{path:?} is damaged {what}")]
-    Damaged { path: PathBuf, what: String },
-    /// A record exceeds the length that the heap guarantees to store.
-    #[error("the record of {key:?} takes {bytes} bytes; less than {MAX_ENTRY_BYTES} fit")]
-    TooLong { key: Key, bytes: usize },
-    /// The database has the key, but the heap has no record of it.
-    #[error("{key:?} has no record")]
-    Missing { key: String },
-    /// The data being read has moved on to a newer state; start the read again.
-    #[error("the records changed whenever they were looked at; ask again")]
-    MovedOn,
-    /// An error of SQLite.
-    #[error(transparent)]
-    Sqlite(#[from] rusqlite::Error),
-}
+/// Bytes that cleaning examines for every byte written, while garbage outweighs live records.
+const CLEAN_PER_BYTE: u64 = 2;
+
+/// Bytes that cleaning examines for every dropped record. Deletions write little and leave much garbage.
+const CLEAN_PER_REMOVAL: u64 = if cfg!(test) { 64 } else { 4 * 1024 };
+
+/// Cleaning progress: the index of a part, and how many of its bytes are done. All earlier parts are done.
+type Cleaned = (usize, u64);
 
 /// A segment, and how many of its bytes count.
 #[derive(Debug)]
@@ -143,6 +131,7 @@ impl Heap {
             return Err(HeapError::TooLong {
                 key: key.clone(),
                 bytes,
+                limit: MAX_ENTRY_BYTES,
             });
         }
         self.to_clean += bytes as u64 * CLEAN_PER_BYTE;

@@ -14,7 +14,7 @@ use register::{Key, Lineage, Record, State};
 use serde::{Deserialize, Serialize};
 
 use super::super::rows::Stored;
-use super::HeapError;
+use super::error::HeapError;
 use super::fingerprint::Fingerprint;
 
 /// Entries begin at multiples of this, so that the index needs fewer bits for an offset.

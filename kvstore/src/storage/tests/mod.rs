@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use proptest::prelude::*;
 use register::message::{Held, List, PageReply};
-use register::{HlcTime, State, acceptor};
+use register::{Ballot, HlcTime, Standing, State, acceptor};
 use service::metrics::Metrics;
 use tempfile::TempDir;
 

@@ -1,0 +1,28 @@
+//! Why the heap cannot be read or written.
+
+use std::path::PathBuf;
+
+use register::Key;
+
+/// An error of the heap, or of the database beside it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HeapError {
+    /// A file cannot be read or written.
+    #[error("{path:?}: {source}")]
+    Io { path: PathBuf, source: std::io::Error },
+    /// A file does not have the expected content.
+    #[error("{path:?} is damaged {what}")]
+    Damaged { path: PathBuf, what: String },
+    /// A record exceeds the length that the heap guarantees to store.
+    #[error("the record of {key:?} takes {bytes} bytes; less than {limit} fit")]
+    TooLong { key: Key, bytes: usize, limit: usize },
+    /// The database has the key, but the heap has no record of it.
+    #[error("{key:?} has no record")]
+    Missing { key: String },
+    /// The data being read has moved on to a newer state; start the read again.
+    #[error("the records changed whenever they were looked at; ask again")]
+    MovedOn,
+    /// An error of SQLite.
+    #[error(transparent)]
+    Sqlite(#[from] rusqlite::Error),
+}
