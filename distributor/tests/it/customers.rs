@@ -1,8 +1,6 @@
 //! Customers see order events and what customers made, and nothing of the staff's.
 
 use access::{ADMIN, CUSTOMER, Secret};
-use jobs::testing::Server;
-use jobs::{Database, DbError};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -11,9 +9,6 @@ use super::events::order;
 use super::eventually;
 use super::receiver::Receiver;
 use super::service::Distributor;
-
-#[path = "../../src/tables.rs"]
-mod tables;
 
 const SECRET: &str = "5f0c1d7be2a94836b1c07e59d3a8f4621e9b0c47d5a3f8126c4e7b90a1d2f385";
 
@@ -92,17 +87,6 @@ impl Closed {
             .await
             .unwrap();
     }
-}
-
-/// Runs SQL in the PostgreSQL database of a distributor, for states that its API cannot produce.
-pub(crate) async fn execute(url: &str, statements: Vec<String>) {
-    let tls = outbound::tls::client_config(None).unwrap();
-    let db = Database::postgres(url, "distributor", tables::TABLES, tls)
-        .await
-        .unwrap();
-    let written =
-        db.write::<_, DbError>(move |tx| statements.iter().try_for_each(|sql| tx.execute(sql, &[]).map(drop)));
-    written.await.unwrap();
 }
 
 const LOOPBACK: &str = "--allow-nets=127.0.0.0/8";
@@ -273,9 +257,7 @@ async fn no_route_shows_a_customer_what_the_staff_made() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_without_a_creator_stay_as_they_were_until_they_are_assigned() {
-    let Some(server) = Server::shared() else { return };
-    let database = server.new_database();
-    let closed = Closed::start(&[LOOPBACK, &format!("--database-url={database}")]).await;
+    let closed = Closed::start(&[LOOPBACK]).await;
     let receiver = Receiver::start().await;
     let kept = closed.register(Key::Staff, "kept", &receiver).await;
     let moved = closed.register(Key::Staff, "moved", &receiver).await;
@@ -291,13 +273,11 @@ async fn rows_without_a_creator_stay_as_they_were_until_they_are_assigned() {
         "distribution_rules",
         "distribution_jobs",
     ];
-    execute(
-        &database,
-        tables
-            .map(|table| format!("UPDATE {table} SET creator = NULL"))
-            .to_vec(),
-    )
-    .await;
+    for table in tables {
+        closed
+            .distributor
+            .execute(&format!("UPDATE {table} SET creator = NULL"));
+    }
 
     assert_eq!(closed.publish("after").await["destinations_count"], 3);
     for (path, name) in [

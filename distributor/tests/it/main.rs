@@ -1,4 +1,6 @@
 //! The distributor over HTTP, with receivers and a KV in this process.
+//!
+//! Each test has its own SQLite file, or with `TEST_POSTGRES=1` its own PostgreSQL database.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a panic here is the report")]
 

@@ -128,11 +128,11 @@ async fn what_is_known_about_a_person_is_handed_over_and_erased() {
     let (_, export) = about("export", "anna").await;
     let found = export["distributions"].as_array().unwrap();
     assert_eq!((found.len(), &found[1]["payload"]["text"]), (2, &json!(secret)));
-    assert!(distributor.files_contain("Via-Appia-7"), "it is stored");
+    assert!(distributor.stores("Via-Appia-7"), "it is stored");
 
     assert_eq!(about("erase", "anna").await, (200, json!({ "erased": 2 })));
-    assert!(!distributor.files_contain("Via-Appia-7"), "nothing is left in any file");
-    assert!(distributor.files_contain("Ben-lives"));
+    assert!(!distributor.stores("Via-Appia-7"), "nothing is left");
+    assert!(distributor.stores("Ben-lives"));
     assert_eq!(about("export", "anna").await.1["distributions"], json!([]));
     assert_eq!(
         about("export", "ben").await.1["distributions"]

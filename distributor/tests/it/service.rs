@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use access::Secret;
+use jobs::testing::Server;
 use kv_client::testing::FakeKv;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -18,6 +19,8 @@ const SECRET: &str = "5f1c9a7e3b60d248e7a1c5f09b3d6284a0e7c1f53b9d4068c2a7e5f130
 
 pub(crate) struct Distributor {
     pub(crate) kv: Arc<FakeKv>,
+    /// The URL of its database, unless that is SQLite.
+    pub(crate) postgres: Option<String>,
     dir: Arc<TempDir>,
     flags: Vec<String>,
     url: String,
@@ -32,7 +35,14 @@ impl Distributor {
     }
 
     pub(crate) async fn start_with(flags: &[&str]) -> Self {
+        let postgres = std::env::var_os("TEST_POSTGRES").map(|_| Server::shared().unwrap().new_database());
+        Self::start_on(postgres, flags).await
+    }
+
+    /// For tests that need a certain database: PostgreSQL at this URL, or else SQLite.
+    pub(crate) async fn start_on(postgres: Option<String>, flags: &[&str]) -> Self {
         let mut distributor = Self {
+            postgres,
             kv: Arc::new(FakeKv::start().await),
             dir: Arc::new(tempfile::tempdir().unwrap()),
             flags: flags.iter().map(ToString::to_string).collect(),
@@ -63,12 +73,22 @@ impl Distributor {
         self.dir.path().join(name)
     }
 
-    /// Kills it, changes its SQLite database, and starts it again.
+    /// Runs a statement in its database, for states that the API cannot produce.
+    pub(crate) fn execute(&self, sql: &str) {
+        if let Some(url) = &self.postgres {
+            Server::shared()
+                .unwrap()
+                .administer(url, &format!("SET search_path = distributor; {sql}"));
+        } else {
+            let database = rusqlite::Connection::open(self.dir.path().join("distributor.db")).unwrap();
+            database.execute_batch(sql).unwrap();
+        }
+    }
+
+    /// Kills it, changes its database, and starts it again.
     pub(crate) async fn restart_after(&mut self, sql: &str) {
         self.kill().await;
-        let database = rusqlite::Connection::open(self.file("distributor.db")).unwrap();
-        database.execute_batch(sql).unwrap();
-        drop(database);
+        self.execute(sql);
         self.start_again().await;
     }
 
@@ -76,6 +96,7 @@ impl Distributor {
     pub(crate) async fn another(&self) -> Self {
         let mut distributor = Self {
             kv: Arc::clone(&self.kv),
+            postgres: self.postgres.clone(),
             dir: Arc::clone(&self.dir),
             flags: self.flags.clone(),
             url: String::new(),
@@ -95,6 +116,7 @@ impl Distributor {
             .arg(self.dir.path().join("distributor.db"))
             .arg("--secrets-key-file")
             .arg(self.dir.path().join(key_file))
+            .args(self.postgres.iter().map(|url| format!("--database-url={url}")))
             .args(&self.flags);
         command
     }
@@ -133,8 +155,12 @@ impl Distributor {
         (status, answer.json().await.unwrap())
     }
 
-    /// Whether a text stands in any of its files.
-    pub(crate) fn files_contain(&self, text: &str) -> bool {
+    /// Whether a text is in any of its files or, on PostgreSQL, in any row.
+    pub(crate) fn stores(&self, text: &str) -> bool {
+        if let Some(url) = &self.postgres {
+            let all_rows = "SELECT schema_to_xml('distributor', true, false, '')";
+            return Server::shared().unwrap().administer(url, all_rows).contains(text);
+        }
         let files = std::fs::read_dir(self.dir.path()).unwrap();
         let contents = files.map(|file| std::fs::read(file.unwrap().path()).unwrap());
         contents

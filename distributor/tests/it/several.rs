@@ -15,8 +15,7 @@ use super::service::Distributor;
 #[tokio::test(flavor = "multi_thread")]
 async fn events_are_sent_once_and_one_takes_over_from_the_other() {
     let Some(server) = Server::shared() else { return };
-    let database = format!("--database-url={}", server.new_database());
-    let mut first = Distributor::start_with(&["--allow-nets=127.0.0.0/8", &database]).await;
+    let mut first = Distributor::start_on(Some(server.new_database()), &["--allow-nets=127.0.0.0/8"]).await;
     let second = first.another().await;
     let receiver = Receiver::start().await;
     first.register("shop", &receiver.url(), &["delivery_*"]).await;
@@ -62,8 +61,7 @@ async fn events_are_sent_once_and_one_takes_over_from_the_other() {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_tick_of_a_schedule_gives_one_report() {
     let Some(server) = Server::shared() else { return };
-    let database = format!("--database-url={}", server.new_database());
-    let first = Distributor::start_with(&["--allow-nets=127.0.0.0/8", &database]).await;
+    let first = Distributor::start_on(Some(server.new_database()), &["--allow-nets=127.0.0.0/8"]).await;
     let _second = first.another().await;
     let receiver = Receiver::start().await;
     let every_second = json!({

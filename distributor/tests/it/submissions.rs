@@ -275,7 +275,8 @@ async fn a_batch_is_accepted_as_a_whole_and_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_database_refuses_and_says_so() {
-    let distributor = Distributor::start_with(&["--keep-max-gb=0.000001"]).await;
+    // Only on SQLite, because the limit is that of its file.
+    let distributor = Distributor::start_on(None, &["--keep-max-gb=0.000001"]).await;
     let body = json!({ "data_type": "report", "payload": 1 });
     super::eventually("it is full", async || {
         let (status, answer) = distributor

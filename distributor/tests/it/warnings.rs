@@ -1,10 +1,8 @@
 //! Nothing in a request is ignored in silence.
 
-use jobs::testing::Server;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::customers::execute;
 use super::receiver::Receiver;
 use super::service::Distributor;
 
@@ -303,21 +301,14 @@ async fn the_owner_of_a_filter_sees_its_warnings_and_errors() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stored_rule_beyond_the_limits_fails_alone() {
-    let Some(server) = Server::shared() else { return };
-    let database = server.new_database();
-    let distributor =
-        Distributor::start_with(&["--allow-nets=127.0.0.0/8", &format!("--database-url={database}")]).await;
+    let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     distributor.register("shop", &receiver.url(), &["invoice"]).await;
     let deep = format!("data{}", ".a".repeat(2_000));
     let rule = |when: &str| json!({ "name": "deep", "conditions": { "when": when }, "actions": { "drop": true } });
     assert_eq!(distributor.call(Method::POST, RULES, rule(&deep)).await.0, 400);
     assert_eq!(distributor.call(Method::POST, RULES, rule("true")).await.0, 201);
-    execute(
-        &database,
-        vec![format!("UPDATE distribution_rules SET body = '{}'", rule(&deep))],
-    )
-    .await;
+    distributor.execute(&format!("UPDATE distribution_rules SET body = '{}'", rule(&deep)));
 
     let rules = distributor.get(RULES).await;
     assert!(
@@ -332,16 +323,15 @@ async fn a_stored_rule_beyond_the_limits_fails_alone() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_erase_that_fails_halfway_says_that_its_outcome_is_unknown() {
-    let Some(server) = Server::shared() else { return };
-    let database = server.new_database();
-    let distributor = Distributor::start_with(&[&format!("--database-url={database}")]).await;
+    let distributor = Distributor::start().await;
     // One row more than a transaction erases, and that row cannot be changed.
-    let rows = "INSERT INTO distribution_jobs
+    let rows = "WITH RECURSIVE numbers (n) AS (SELECT 1000 UNION ALL SELECT n + 1 FROM numbers WHERE n < 2000)
+        INSERT INTO distribution_jobs
             (id, owner, tenant_id, status, priority, data_type, callback_told, created_at, expires_at, data_subject)
-        SELECT CAST(n AS TEXT), 'default', 'default', 'pending', 'normal', 'letter', 0, 0, 0, 'anna'
-        FROM generate_series(1000, 2000) AS n";
-    let obstacle = "ALTER TABLE distribution_jobs ADD CHECK (id <> '2000' OR data_subject IS NOT NULL)";
-    execute(&database, vec![rows.to_owned(), obstacle.to_owned()]).await;
+        SELECT CAST(n AS TEXT), 'default', 'default', 'pending', 'normal', 'letter', 0, 0, 0, 'anna' FROM numbers";
+    let overflow = "CREATE INDEX obstacle ON distribution_jobs
+        (abs(CASE WHEN id = '2000' AND data_subject IS NULL THEN -9223372036854775807 - 1 END))";
+    distributor.execute(&format!("{rows}; {overflow}"));
     let (status, error) = distributor
         .call(Method::POST, "/distribution/erase", json!({ "data_subject": "anna" }))
         .await;

@@ -35,7 +35,7 @@ async fn start(workflows: &Workflows, definition: &str) -> String {
 
 /// Waits until no job is left that could start anything. Returns the number of workflows, and those that a limit stopped.
 async fn at_rest(workflows: &Workflows) -> (usize, Vec<Value>) {
-    eventually("no job is left", async || (workflows.open_jobs() == 0).then_some(())).await;
+    eventually("no job is left", async || (!workflows.has_open_jobs()).then_some(())).await;
     let list = workflows.get("/workflows?limit=1000").await;
     let ids: Vec<&Value> = list["items"]
         .as_array()

@@ -1,27 +1,21 @@
 //! What a customer's key can do in a closed installation.
 
 use access::{ADMIN, CUSTOMER, Secret, new_secret};
+use kv_client::testing::FakeKv;
 use reqwest::Method;
 use serde_json::{Value, json};
-use service::Shutdown;
-use service::settings::try_parse_from;
-use tokio::net::TcpListener;
+
+use super::program::Workflows;
+use super::shop::Shop;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_customer_decides_its_own_tasks_and_learns_nothing_else() {
-    let (dir, secret) = (tempfile::tempdir().unwrap(), new_secret());
-    let listen = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
-    // Derived keys are checked without the KV, so this one never has to respond.
-    let (listener, kv) = (listen().await, listen().await);
-    let api = format!("http://{}/api/v1", listener.local_addr().unwrap());
-    let config = try_parse_from([
-        "workflow".to_owned(),
-        "--secure".to_owned(),
-        format!("--secret={secret}"),
-        format!("--kv-url=http://{}", kv.local_addr().unwrap()),
-        format!("--db-file={}", dir.path().join("workflow.db").display()),
-    ]);
-    tokio::spawn(workflow::run(config.unwrap(), listener, Shutdown::new()));
+    let secret = new_secret();
+    let kv = FakeKv::start().await;
+    let kv_url = format!("--kv-url={}", kv.url);
+    let flags = ["--secure", &format!("--secret={secret}"), &kv_url];
+    let workflows = Workflows::start_with(&Shop::start().await, &flags).await;
+    let api = workflows.url();
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let call = async |(name, tenant): (&str, &str), method: Method, path: &str, body: Value| {
         let request = client.request(method, format!("{api}{path}")).json(&body);

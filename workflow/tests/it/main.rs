@@ -1,4 +1,6 @@
 //! The workflow service over HTTP, with services in this process that fail in every way.
+//!
+//! Each test has its own SQLite file, or with `TEST_POSTGRES=1` its own PostgreSQL database.
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 

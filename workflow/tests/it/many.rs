@@ -103,10 +103,10 @@ async fn many_are_started_shown_cancelled_and_deleted() {
 async fn several_services_share_one_postgresql_database() {
     let Some(server) = Server::shared() else { return };
     let shop = Shop::start().await;
-    let url = format!("--database-url={}", server.new_database());
+    let url = Some(server.new_database());
     let both = [
-        Workflows::start_with(&shop, &[&url]).await,
-        Workflows::start_with(&shop, &[&url]).await,
+        Workflows::start_on(url.clone(), &shop, &[]).await,
+        Workflows::start_on(url, &shop, &[]).await,
     ];
     let steps = json!([
         { "id": "a", "service": "shop", "action": "a", "compensate": { "action": "undo" } },

@@ -1,8 +1,8 @@
 //! The program, which can be killed and started again.
 
-use std::sync::Arc;
-
+use jobs::testing::Server;
 use reqwest::Method;
+use rusqlite::OptionalExtension;
 use serde_json::{Value, json};
 use service::testing::{Process, eventually};
 use tempfile::TempDir;
@@ -11,7 +11,9 @@ use tokio::process::Command;
 use super::shop::Shop;
 
 pub(crate) struct Workflows {
-    dir: Arc<TempDir>,
+    /// The URL of its database, unless that is SQLite.
+    postgres: Option<String>,
+    dir: TempDir,
     flags: Vec<String>,
     running: Option<Process>,
     client: reqwest::Client,
@@ -24,10 +26,17 @@ impl Workflows {
     }
 
     pub(crate) async fn start_with(shop: &Shop, flags: &[&str]) -> Self {
+        let postgres = std::env::var_os("TEST_POSTGRES").map(|_| Server::shared().unwrap().new_database());
+        Self::start_on(postgres, shop, flags).await
+    }
+
+    /// For tests that need a certain database: PostgreSQL at this URL, or else SQLite.
+    pub(crate) async fn start_on(postgres: Option<String>, shop: &Shop, flags: &[&str]) -> Self {
         let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
         flags.push(format!("--services=shop={}", shop.url()));
         let mut workflows = Self {
-            dir: Arc::new(tempfile::tempdir().unwrap()),
+            postgres,
+            dir: tempfile::tempdir().unwrap(),
             flags,
             running: None,
             client: reqwest::Client::builder().no_proxy().build().unwrap(),
@@ -41,6 +50,7 @@ impl Workflows {
         command
             .args(["--listen=127.0.0.1:0", "--log=warn", "--db-file"])
             .arg(self.dir.path().join("workflow.db"))
+            .args(self.postgres.iter().map(|url| format!("--database-url={url}")))
             .args(&self.flags);
         self.running = Some(Process::start(command).await);
     }
@@ -70,17 +80,22 @@ impl Workflows {
         text
     }
 
-    /// The number of jobs that wait or run.
-    pub(crate) fn open_jobs(&self) -> i64 {
-        let db = rusqlite::Connection::open(self.dir.path().join("workflow.db")).unwrap();
-        let count = "SELECT count(*) FROM jobs WHERE state <> 'dead'";
-        db.query_row(count, [], |row| row.get(0)).unwrap()
+    /// Whether any job waits or runs.
+    pub(crate) fn has_open_jobs(&self) -> bool {
+        !self
+            .execute("SELECT id FROM jobs WHERE state <> 'dead' LIMIT 1")
+            .is_empty()
     }
 
-    /// Changes the database of a service that does not run.
-    pub(crate) fn damage(&self, statement: &str) {
+    /// Runs a statement in its database. Returns the text that it selects, if any.
+    pub(crate) fn execute(&self, sql: &str) -> String {
+        if let Some(url) = &self.postgres {
+            let url = format!("{url}?options=-csearch_path%3Dworkflow");
+            return Server::shared().unwrap().administer(&url, sql);
+        }
         let db = rusqlite::Connection::open(self.dir.path().join("workflow.db")).unwrap();
-        db.execute_batch(statement).unwrap();
+        let selected = db.query_row(sql, [], |row| row.get(0)).optional();
+        selected.unwrap().unwrap_or_default()
     }
 
     /// Its API, for others.

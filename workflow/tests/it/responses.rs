@@ -99,9 +99,8 @@ async fn a_result_that_cannot_be_recorded_fails_its_step() {
     let shop = Shop::start().await;
     let mut workflows = Workflows::start(&shop).await;
     workflows.kill().await;
-    workflows.damage(
-        "CREATE TRIGGER poison BEFORE UPDATE ON workflows WHEN new.state LIKE '%poisonous%'
-         BEGIN SELECT abs(-9223372036854775807 - 1); END",
+    workflows.execute(
+        "CREATE INDEX poison ON workflows (abs(CASE WHEN state LIKE '%poisonous%' THEN -9223372036854775807 - 1 END))",
     );
     workflows.start_again().await;
     shop.answer("bad", [Answer::Done(json!("poisonous"))]);

@@ -48,10 +48,11 @@ async fn db_variables_name_a_postgresql_server() {
     let file = dir.path().join("workflow.db");
     run_once(&file, &variables).await;
     assert!(!file.exists());
-    let same = Workflows::start_with(&Shop::start().await, &[&format!("--database-url={url}")]).await;
+    let same = Workflows::start_on(Some(url), &Shop::start().await, &[]).await;
     assert_eq!(same.call(Method::GET, "/services/pay", json!(null)).await.0, 200);
 }
 
+/// Only on SQLite, because this is about its file.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clean_stop_leaves_a_whole_file_which_wins_over_db_host() {
     let dir = tempfile::tempdir().unwrap();
