@@ -120,7 +120,7 @@ impl Queue {
     /// Jobs that have not ended.
     async fn waiting(&self) -> i64 {
         let count = |tx: &mut dyn Transaction| {
-            tx.query("SELECT count(*) FROM jobs WHERE due_at < $1", &[(i64::MAX / 2).into()])?[0].get(0)
+            tx.query_one("SELECT count(*) FROM jobs WHERE due_at < $1", &[(i64::MAX / 2).into()])
         };
         self.db.read::<_, DbError>(count).await.unwrap()
     }

@@ -6,12 +6,18 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::db::{DbError, Row, Transaction, Value};
-use crate::lanes::Room;
-use crate::queue::{COLUMNS, Job, return_jobs};
+use db::{DbError, Transaction, Value, columns, params, sql};
+use serde::Deserialize;
 
+use crate::job::{Job, Time};
+use crate::lanes::Room;
+
+/// Keeps a `LIMIT` within `BIGINT`, whatever the caller allows.
+const CLAIM_MAX: usize = usize::MAX / 2;
 /// After a pause, a lane runs one trial job. If its worker never reports a result, another trial starts after this long.
 const TRIAL_MS: i64 = 60_000;
+/// Gives jobs to the claim `$1` at the time `$2`.
+const BEGIN_RUN: &str = "UPDATE jobs SET state = 'running', run = run + 1, worker = $1, begun_at = coalesce(begun_at, $2), is_executing = 0";
 
 /// The result of a claim.
 #[derive(Debug, Default)]
@@ -23,6 +29,7 @@ pub struct Claimed {
 }
 
 /// The first fresh job, or the first retry, that waits in a lane with a priority.
+#[derive(Deserialize)]
 pub(crate) struct Head {
     lane: String,
     priority: i64,
@@ -39,7 +46,7 @@ pub(crate) struct Head {
 pub fn claim(
     tx: &mut dyn Transaction,
     name: &str,
-    now: i64,
+    now: impl Time,
     places: usize,
     oldest_first: bool,
     free: &dyn Fn(&str) -> usize,
@@ -48,7 +55,7 @@ pub fn claim(
         jobs: free(lane),
         retries: usize::MAX,
     };
-    claim_within(tx, name, now, places, oldest_first, &room)
+    claim_within(tx, name, now.millis(), places, oldest_first, &room)
 }
 
 /// Like [`claim`], with a separate limit for retries.
@@ -84,15 +91,10 @@ pub(crate) fn claim_within(
         if after_pause && !begin_trial(tx, &head, now)? {
             continue;
         }
-        let limit = if after_pause { 1 } else { room };
+        let limit = if after_pause { 1 } else { room.min(CLAIM_MAX) };
         let first = "lane = $3 AND priority = $4 AND is_retry = $5 AND due_at <= $2 ORDER BY due_at LIMIT $6";
-        let values = [
-            (&head.lane).into(),
-            head.priority.into(),
-            head.is_retry.into(),
-            count(limit),
-        ];
-        let begun = claimed.take(tx, name, now, first, &values, after_pause)?;
+        let values = params![name, now, head.lane, head.priority, head.is_retry, limit];
+        let begun = claimed.take(tx, now, first, values, after_pause)?;
         if !after_pause && (1..room).contains(&begun) {
             // The lane may have a job that is due soon.
             claimed.expect_at(now);
@@ -114,11 +116,10 @@ fn prefer_fresh_trials(heads: &mut Vec<Head>, now: i64) {
 }
 
 impl Claimed {
-    /// Claims the waiting jobs that `chosen` describes, with `now` as `$2` and `values` after it. Returns their number.
+    /// Claims the waiting jobs that `chosen` describes. `values` begin with those of [`BEGIN_RUN`]. Returns their number.
     fn take(
         &mut self,
         tx: &mut dyn Transaction,
-        name: &str,
         now: i64,
         chosen: &str,
         values: &[Value],
@@ -126,15 +127,15 @@ impl Claimed {
     ) -> Result<usize, DbError> {
         let sql = format!(
             "WITH next AS MATERIALIZED (SELECT id FROM jobs WHERE state = 'waiting' AND {chosen} {})
-             UPDATE jobs SET state = 'running', run = run + 1, worker = $1, begun_at = coalesce(begun_at, $2), is_executing = 0
-             WHERE state = 'waiting' AND id IN (SELECT id FROM next) RETURNING {COLUMNS}",
-            tx.skip_locked()
+             {BEGIN_RUN} WHERE state = 'waiting' AND id IN (SELECT id FROM next) RETURNING {}",
+            tx.skip_locked(),
+            sql!("{}", columns::<Job>())
         );
-        let rows = tx.query(&sql, &[&[name.into(), now.into()], values].concat())?;
-        for row in &rows {
-            self.jobs.push(Job::read(row, is_trial, now)?);
-        }
-        Ok(rows.len())
+        let jobs = tx.query_as(&sql, values)?;
+        let count = jobs.len();
+        self.jobs
+            .extend(jobs.into_iter().map(|job| just_claimed(job, is_trial, now)));
+        Ok(count)
     }
 
     fn expect_at(&mut self, at: i64) {
@@ -144,16 +145,33 @@ impl Claimed {
 
 /// Claims the job `id` if it is due and its lane is not paused.
 pub(crate) fn claim_one(tx: &mut dyn Transaction, name: &str, now: i64, id: &str) -> Result<Option<Job>, DbError> {
-    let rows = tx.query(
-        &format!(
-            "UPDATE jobs SET state = 'running', run = run + 1, worker = $1, begun_at = coalesce(begun_at, $2), is_executing = 0
-             WHERE id = $3 AND state = 'waiting' AND due_at <= $2
-                 AND NOT EXISTS (SELECT 1 FROM lanes WHERE lanes.lane = jobs.lane AND paused_until > 0)
-             RETURNING {COLUMNS}"
-        ),
-        &[name.into(), now.into(), id.into()],
+    let sql = sql!(
+        "{BEGIN_RUN} WHERE id = $3 AND state = 'waiting' AND due_at <= $2
+             AND NOT EXISTS (SELECT 1 FROM lanes WHERE lanes.lane = jobs.lane AND paused_until > 0)
+         RETURNING {}",
+        columns::<Job>()
+    );
+    let job = tx.query_opt(sql, params![name, now, id])?;
+    Ok(job.map(|job| just_claimed(job, false, now)))
+}
+
+/// Completes a row that [`BEGIN_RUN`] has returned.
+fn just_claimed(job: Job, is_trial: bool, now: i64) -> Job {
+    Job {
+        // The claim has stored `now` if no run was under way. An earlier worker's clock may have been ahead of this one.
+        cut_off_since: job.cut_off_since.filter(|begun_at| *begun_at != now),
+        is_trial,
+        ..job
+    }
+}
+
+/// Requeues the running jobs that were claimed under `name`.
+pub(crate) fn return_jobs(tx: &mut dyn Transaction, name: &str) -> Result<(), DbError> {
+    tx.execute(
+        "UPDATE jobs SET state = 'waiting', worker = NULL WHERE worker = $1 AND state = 'running'",
+        params![name],
     )?;
-    rows.first().map(|row| Job::read(row, false, now)).transpose()
+    Ok(())
 }
 
 /// Claims expired jobs, even if their lane is paused or full.
@@ -164,8 +182,8 @@ fn claim_expired(
     places: usize,
     claimed: &mut Claimed,
 ) -> Result<(), DbError> {
-    let next = tx.query("SELECT min(expires_at) FROM jobs WHERE state = 'waiting'", &[])?;
-    let Some(next) = next.first().map_or(Ok(None), |row| row.get::<Option<i64>>(0))? else {
+    let next: Option<i64> = tx.query_one("SELECT min(expires_at) FROM jobs WHERE state = 'waiting'", &[])?;
+    let Some(next) = next else {
         return Ok(());
     };
     if next > now {
@@ -173,17 +191,13 @@ fn claim_expired(
         return Ok(());
     }
     let expired = "expires_at <= $2 ORDER BY expires_at LIMIT $3";
-    claimed.take(tx, name, now, expired, &[count(places)], false)?;
+    claimed.take(tx, now, expired, params![name, now, places.min(CLAIM_MAX)], false)?;
     Ok(())
-}
-
-fn count(jobs: usize) -> Value {
-    i64::try_from(jobs).unwrap_or(i64::MAX).into()
 }
 
 pub(crate) fn heads(tx: &mut dyn Transaction) -> Result<Vec<Head>, DbError> {
     // SQLite seeks on all three columns only for `>=`, and only if the numbers are expressions. Otherwise it scans the lane.
-    let rows = tx.query(
+    tx.query_as(
         "WITH RECURSIVE heads (lane, priority, is_retry, due_at) AS (
              SELECT lane, priority, is_retry, due_at FROM jobs WHERE id = (
                  SELECT id FROM jobs WHERE state = 'waiting' ORDER BY lane, priority, is_retry, due_at LIMIT 1)
@@ -194,27 +208,17 @@ pub(crate) fn heads(tx: &mut dyn Transaction) -> Result<Vec<Head>, DbError> {
                      AND (later.lane, later.priority, later.is_retry) >= (heads.lane, heads.priority + 0, heads.is_retry + 1)
                  ORDER BY later.lane, later.priority, later.is_retry, later.due_at LIMIT 1)
          )
-         SELECT heads.lane, heads.priority, heads.is_retry, heads.due_at, coalesce(lanes.paused_until, 0)
+         SELECT heads.lane, heads.priority, heads.is_retry, heads.due_at, coalesce(lanes.paused_until, 0) AS paused_until
          FROM heads LEFT JOIN lanes ON lanes.lane = heads.lane",
         &[],
-    )?;
-    let head = |row: &Row| {
-        Ok(Head {
-            lane: row.get(0)?,
-            priority: row.get(1)?,
-            is_retry: row.get(2)?,
-            due_at: row.get(3)?,
-            paused_until: row.get(4)?,
-        })
-    };
-    rows.iter().map(head).collect()
+    )
 }
 
 /// Lets this worker, and no other, try one job of a lane whose pause is over.
 fn begin_trial(tx: &mut dyn Transaction, head: &Head, now: i64) -> Result<bool, DbError> {
     let changed = tx.execute(
         "UPDATE lanes SET paused_until = $3 WHERE lane = $1 AND paused_until = $2",
-        &[(&head.lane).into(), head.paused_until.into(), (now + TRIAL_MS).into()],
+        params![head.lane, head.paused_until, now + TRIAL_MS],
     )?;
     Ok(changed == 1)
 }

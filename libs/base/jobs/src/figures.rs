@@ -2,10 +2,10 @@
 
 use std::sync::atomic::AtomicU64;
 
+use db::{Database, DbError, Transaction};
 use prometheus_client::metrics::gauge::Gauge;
 use service::metrics::Metrics;
 
-use crate::db::{Database, DbError, Transaction};
 use crate::queue::late_ms;
 
 /// How late jobs are, and how full the database is.

@@ -15,11 +15,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
+use db::{Database, UnderWay};
 use tokio::sync::{Notify, RwLock, RwLockReadGuard, RwLockWriteGuard, Semaphore, SemaphorePermit};
 
-use crate::db::{Database, UnderWay};
-use crate::queue::Job;
-use crate::worker::DATABASE_PAUSE;
+use crate::job::Job;
+use crate::pauses::DATABASE_PAUSE;
 
 /// Interruptions that make a job a suspect. Marks cost two commits for each step, which a single restart should not cause.
 const SUSPECT_AFTER: i64 = 2;

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use crate::queue::Job;
+use crate::job::Job;
 
 /// Most lanes that are tracked. Beyond that, idle lanes are forgotten and return to their initial limit.
 const LANES_MAX: usize = 10_000;

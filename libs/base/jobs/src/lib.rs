@@ -4,7 +4,7 @@
 //! result in the transaction that also settles the job. So each job has exactly one recorded result, although it may
 //! have been tried more than once.
 //!
-//! - [`db`]: transactions in SQLite or PostgreSQL, with the same SQL for both.
+//! - [`NewTask`] and [`TaskHandler`]: a service stores and handles its jobs as an enum.
 //! - [`queue`]: [`enqueue`](queue::enqueue), [`settle`](queue::settle), [`replay`](queue::replay) and
 //!   [`delete`](queue::delete), each part of the caller's transaction.
 //! - [`claim`]: which job is next.
@@ -14,23 +14,28 @@
 //!   cannot be recorded.
 
 pub mod claim;
-pub mod db;
-#[cfg(feature = "testing")]
-pub mod faults;
 mod figures;
+mod handler;
 mod isolation;
+mod job;
 pub mod lanes;
 mod pauses;
 pub mod queue;
 mod run;
-mod tables;
+mod settle;
 mod takeover;
-#[cfg(feature = "testing")]
-pub mod testing;
+mod task;
 pub mod worker;
 
 pub use clock::Clock;
+pub use db;
 pub use db::{Database, DbError, Hold, Transaction};
+#[cfg(feature = "testing")]
+pub use db::{faults, testing};
 pub use figures::Figures;
-pub use queue::{Job, Outcome, Priority};
-pub use worker::{Handler, Next, Worker};
+pub use handler::{Handler, Next};
+pub use job::{Job, JobState, NEVER, ON_HOLD, Priority, Time};
+pub use pauses::LaneHealth;
+pub use settle::{Outcome, SettleError, Settled};
+pub use task::{NewTask, TaskHandler, find_task};
+pub use worker::Worker;

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use db::{DbError, Transaction, params, select};
 use rand::RngExt;
+use serde::Deserialize;
 
-use crate::db::{DbError, Transaction};
-use crate::queue::Job;
+use crate::job::Job;
 
+/// Pause after an error of the database.
+pub(crate) const DATABASE_PAUSE: Duration = Duration::from_secs(1);
 /// First pause of a job, and of a lane. Each further one is twice as long.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Longest pause of a job.
@@ -46,11 +49,10 @@ pub(crate) fn update_lane(tx: &mut dyn Transaction, job: &Job, health: LaneHealt
         return Ok(());
     }
     match health {
-        LaneHealth::Up if state.is_some() => tx.send("DELETE FROM lanes WHERE lane = $1", &[lane.into()]),
-        LaneHealth::Unknown if job.is_trial => tx.send(
-            "UPDATE lanes SET paused_until = $2 WHERE lane = $1",
-            &[lane.into(), now.into()],
-        ),
+        LaneHealth::Up if state.is_some() => tx.send("DELETE FROM lanes WHERE lane = $1", params![lane]),
+        LaneHealth::Unknown if job.is_trial => {
+            tx.send("UPDATE lanes SET paused_until = $2 WHERE lane = $1", params![lane, now])
+        }
         LaneHealth::Up | LaneHealth::Unknown => Ok(()),
         LaneHealth::Down { retry_after } => {
             let earlier = state.map_or(0, |state| state.outages);
@@ -59,7 +61,7 @@ pub(crate) fn update_lane(tx: &mut dyn Transaction, job: &Job, health: LaneHealt
             tx.send(
                 "INSERT INTO lanes (lane, failures, paused_until) VALUES ($1, $2, $3)
                  ON CONFLICT (lane) DO UPDATE SET failures = excluded.failures, paused_until = excluded.paused_until",
-                &[lane.into(), (earlier + 1).into(), (now + pause).into()],
+                params![lane, earlier + 1, now + pause],
             )
         }
     }
@@ -75,14 +77,15 @@ pub(crate) fn forget_idle_lanes(tx: &mut dyn Transaction, now: i64) -> Result<()
     tx.send(
         "DELETE FROM lanes WHERE paused_until <= $1
              AND NOT EXISTS (SELECT 1 FROM jobs WHERE jobs.lane = lanes.lane AND state = 'waiting')",
-        &[now.into()],
+        params![now],
     )
 }
 
 /// A row of `lanes`.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Deserialize)]
 struct LaneState {
     /// Consecutive runs that found the lane down.
+    #[serde(rename = "failures")]
     outages: i64,
     paused_until: i64,
 }
@@ -94,15 +97,7 @@ impl LaneState {
 }
 
 fn state_of(tx: &mut dyn Transaction, lane: &str) -> Result<Option<LaneState>, DbError> {
-    let rows = tx.query(
-        "SELECT failures, paused_until FROM lanes WHERE lane = $1",
-        &[lane.into()],
-    )?;
-    let Some(row) = rows.first() else { return Ok(None) };
-    Ok(Some(LaneState {
-        outages: row.get(0)?,
-        paused_until: row.get(1)?,
-    }))
+    tx.query_opt(select!(LaneState, "FROM lanes WHERE lane = $1"), params![lane])
 }
 
 /// Changes a pause by up to 20 %, so that jobs that failed together do not retry together.
@@ -120,8 +115,9 @@ pub(crate) fn millis(duration: Duration) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use db::{Database, Migrations};
+
     use super::*;
-    use crate::db::{Database, Migrations};
     use crate::queue::{NewJob, Priority, TABLES, enqueue};
 
     #[tokio::test]

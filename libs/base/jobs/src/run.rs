@@ -7,17 +7,18 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clock::Clock;
+use db::{Database, DbError, Transaction, params};
 use futures_util::FutureExt;
 use service::Shutdown;
 use tokio::time::{Instant, sleep};
 
-use crate::Clock;
-use crate::claim::claim_one;
-use crate::db::{Database, DbError, Transaction};
+use crate::claim::{claim_one, return_jobs};
+use crate::handler::{Handler, Next};
 use crate::isolation::Turn;
-use crate::pauses::is_paused;
-use crate::queue::{Job, LaneHealth, Outcome, SettleError, Settled, return_jobs, settle, settle_with_lane};
-use crate::worker::{DATABASE_PAUSE, Handler, Next};
+use crate::job::Job;
+use crate::pauses::{DATABASE_PAUSE, LaneHealth, is_paused};
+use crate::settle::{Outcome, SettleError, Settled, settle, settle_with_lane};
 
 /// Panics, and crashes while it ran alone, after which a job is abandoned.
 const STRIKES_MAX: i64 = 3;
@@ -92,8 +93,10 @@ impl<R> Ending<R> {
                     pause: None,
                 };
                 let settled = settle_with_lane(tx, job, &failed, LaneHealth::Unknown, now)?;
-                let values = [(&job.id).into(), (job.strikes + 1).into()];
-                tx.send("UPDATE jobs SET strikes = $2 WHERE id = $1", &values)?;
+                tx.send(
+                    "UPDATE jobs SET strikes = $2 WHERE id = $1",
+                    params![job.id, job.strikes + 1],
+                )?;
                 settled
             }
             Self::Abandon(reason) => handler.abandon(tx, job, reason, now)?,

@@ -7,9 +7,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use db::{Database, DbError, Transaction, params, select, sql};
+use serde::Deserialize;
 use tokio::time::Instant;
-
-use crate::db::{Database, DbError, Row, Transaction};
 
 /// How often a worker writes its heartbeat and checks those of the others.
 const BEAT_EVERY: Duration = Duration::from_secs(2);
@@ -21,6 +21,12 @@ const AFTER_CRASH: &str =
     "state = 'waiting', worker = NULL, interruptions = interruptions + 1, strikes = strikes + is_executing";
 /// Requeues a job whose worker stops in good order.
 const AFTER_STOP: &str = "state = 'waiting', worker = NULL";
+
+#[derive(Deserialize)]
+struct WorkerRow {
+    name: String,
+    beat: i64,
+}
 
 /// This worker, and what it knows of the others.
 #[derive(Debug)]
@@ -68,19 +74,17 @@ impl Crew {
                 tx.execute(
                     "INSERT INTO workers (name, beat) VALUES ($1, 1)
                      ON CONFLICT (name) DO UPDATE SET beat = workers.beat + 1",
-                    &[(&name).into()],
+                    params![name],
                 )?;
                 // A worker may have claimed jobs after it was declared dead.
                 tx.execute(
-                    &format!(
+                    sql!(
                         "UPDATE jobs SET {AFTER_CRASH} WHERE state = 'running'
                              AND NOT EXISTS (SELECT 1 FROM workers WHERE jobs.worker LIKE workers.name || '/%')"
                     ),
                     &[],
                 )?;
-                let rows = tx.query("SELECT name, beat FROM workers WHERE name <> $1", &[(&name).into()])?;
-                let beat = |row: &Row| Ok::<_, DbError>((row.get::<String>(0)?, row.get::<i64>(1)?));
-                rows.iter().map(beat).collect::<Result<HashMap<_, _>, _>>()
+                tx.query_as::<WorkerRow>(select!(WorkerRow, "FROM workers WHERE name <> $1"), params![name])
             })
             .await?;
         let now = Instant::now();
@@ -89,8 +93,9 @@ impl Crew {
             self.others.clear();
         }
         self.last_round = Some(now);
-        self.others.retain(|name, _| beats.contains_key(name));
-        for (name, beat) in beats {
+        self.others
+            .retain(|name, _| beats.iter().any(|worker| worker.name == *name));
+        for WorkerRow { name, beat } in beats {
             let seen = self.others.entry(name.clone()).or_insert((beat, now));
             if seen.0 != beat {
                 *seen = (beat, now);
@@ -110,26 +115,21 @@ impl Crew {
 }
 
 fn return_all(tx: &mut dyn Transaction) -> Result<(), DbError> {
-    tx.execute(&format!("UPDATE jobs SET {AFTER_CRASH} WHERE state = 'running'"), &[])?;
+    tx.execute(sql!("UPDATE jobs SET {AFTER_CRASH} WHERE state = 'running'"), &[])?;
     Ok(())
 }
 
 /// Removes a worker and requeues its jobs, unless its heartbeat has changed.
 fn bury(tx: &mut dyn Transaction, name: &str, beat: Option<i64>) -> Result<(), DbError> {
     let buried = match beat {
-        Some(beat) => tx.execute(
-            "DELETE FROM workers WHERE name = $1 AND beat = $2",
-            &[name.into(), beat.into()],
-        )?,
-        None => tx
-            .execute("DELETE FROM workers WHERE name = $1", &[name.into()])?
-            .max(1),
+        Some(beat) => tx.execute("DELETE FROM workers WHERE name = $1 AND beat = $2", params![name, beat])?,
+        None => tx.execute("DELETE FROM workers WHERE name = $1", params![name])?.max(1),
     };
     if buried == 1 {
         let requeue = if beat.is_some() { AFTER_CRASH } else { AFTER_STOP };
         tx.execute(
             &format!("UPDATE jobs SET {requeue} WHERE worker LIKE $1 AND state = 'running'"),
-            &[format!("{name}/%").into()],
+            params![format!("{name}/%")],
         )?;
     }
     Ok(())

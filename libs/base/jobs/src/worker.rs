@@ -1,22 +1,21 @@
 //! Claims jobs and runs them until shutdown.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use clock::Clock;
+use db::{Database, DbError};
 use service::{Heartbeat, Shutdown};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::Clock;
 use crate::claim::{Claimed, claim_within};
-use crate::db::{Database, DbError, Transaction};
+pub use crate::handler::{Handler, Next};
 use crate::isolation::Isolation;
+use crate::job::Job;
 use crate::lanes::{CAREFUL, Lanes, Places};
-use crate::pauses::forget_idle_lanes;
-use crate::queue::{Job, Outcome, SettleError, Settled, settle};
+use crate::pauses::{DATABASE_PAUSE, forget_idle_lanes};
 use crate::run::Run;
 use crate::takeover::Crew;
 
@@ -30,70 +29,8 @@ const LOOK_EVERY: Duration = Duration::from_mins(1);
 const LOOK_EVERY_SHARED: Duration = Duration::from_secs(1);
 /// How often the pauses of lanes without jobs are deleted.
 const FORGET_LANES_EVERY: Duration = Duration::from_mins(1);
-/// Pause after an error of the database.
-pub(crate) const DATABASE_PAUSE: Duration = Duration::from_secs(1);
 /// How long running jobs may take after the stop signal. Jobs that have not ended by then run again later.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// What a service does with its jobs.
-pub trait Handler: Send + Sync + 'static {
-    /// The result of one attempt.
-    type Result: Send + Sync + 'static;
-
-    /// Does the job. It may be cut off at any point, and tried again.
-    fn attempt<'a>(&'a self, job: &'a Job) -> Pin<Box<dyn Future<Output = Self::Result> + Send + 'a>>;
-
-    /// Records the result and settles the job with [`settle`]. Without a result the job has expired.
-    ///
-    /// # Errors
-    /// Those of [`settle`] and of the database.
-    fn record(
-        &self,
-        tx: &mut dyn Transaction,
-        job: &Job,
-        result: Option<&Self::Result>,
-        now: i64,
-    ) -> Result<Settled, SettleError>;
-
-    /// Like [`record`](Self::record), for handlers that store follow-up jobs.
-    ///
-    /// # Errors
-    /// As for [`record`](Self::record).
-    fn record_with_next(
-        &self,
-        tx: &mut dyn Transaction,
-        job: &Job,
-        result: Option<&Self::Result>,
-        now: i64,
-    ) -> Result<(Settled, Next), SettleError> {
-        self.record(tx, job, result, now)
-            .map(|settled| (settled, Next::default()))
-    }
-
-    /// Ends a job that keeps crashing the process or panicking, or whose result cannot be recorded. Its effect may have happened.
-    ///
-    /// An implementation settles the job and stores `reason` where users see it. It does as little as possible, because the
-    /// job's data may be the cause. If it fails too, only the job's own row is marked as dead.
-    ///
-    /// # Errors
-    /// As for [`record`](Self::record).
-    fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
-        let error = reason.to_owned();
-        settle(tx, job, &Outcome::Dead { error }, now)
-    }
-
-    /// Called once after the result of a run was committed.
-    fn recorded(&self, _job: &Job) {}
-}
-
-/// The jobs that were stored together with a result.
-#[derive(Debug, Clone, Default)]
-pub struct Next {
-    /// The id of one such job that is due. The worker runs it at once, without another transaction to claim it.
-    pub id: Option<String>,
-    /// Whether there are others.
-    pub has_others: bool,
-}
 
 /// Runs the jobs of one database. Clones share it.
 pub struct Worker<H> {

@@ -119,7 +119,7 @@ async fn status(State(snapshots): State<Snapshots>) -> Result<Json<Status>, ApiE
             version: schema.newest_version(),
             accepts_restore,
             is_empty: schema.is_empty(tx)?,
-            restore: import::progress(tx, schema)?.map(|progress| progress.restore),
+            restore: import::progress(tx, schema)?.map(Into::into),
         })
     });
     Ok(Json(status.await?))

@@ -1,7 +1,7 @@
 //! Reads all rows in one transaction, and sends them while it reads.
 
-use jobs::{DbError, Transaction};
-use requests::Refusal;
+use db::{DbError, Row, Transaction};
+use error::Error;
 use tokio::sync::mpsc;
 
 use crate::import;
@@ -15,21 +15,21 @@ const PAGE_BYTES: usize = 256 << 10;
 
 /// The way to the client.
 #[derive(Debug)]
-pub(crate) struct Output(pub(crate) mpsc::Sender<Result<Vec<u8>, Refusal>>);
+pub(crate) struct Output(pub(crate) mpsc::Sender<Result<Vec<u8>, Error>>);
 
 impl Output {
     /// Blocks while the client is behind, at most until the server's write timeout closes the connection.
-    fn send(&self, line: &Line) -> Result<(), Refusal> {
+    fn send(&self, line: &Line) -> Result<(), Error> {
         let bytes = encode(line);
         if let Line::Page(Page { table, .. }) = line
             && bytes.len() > PAGE_MAX_BYTES
         {
-            return Err(Refusal::Failed(format!(
+            return Err(Error::internal(format!(
                 "a row of the table {table} has more than {PAGE_MAX_BYTES} bytes"
             )));
         }
         let sent = self.0.blocking_send(Ok(bytes));
-        sent.map_err(|_| Refusal::Conflict("the client has closed the connection".to_owned()))
+        sent.map_err(|_| Error::conflict("the client has closed the connection"))
     }
 }
 
@@ -40,11 +40,11 @@ pub(crate) fn encode(line: &Line) -> Vec<u8> {
 }
 
 /// Sends the whole snapshot.
-pub(crate) fn run(tx: &mut dyn Transaction, schema: Schema, output: &Output) -> Result<(), Refusal> {
+pub(crate) fn run(tx: &mut dyn Transaction, schema: Schema, output: &Output) -> Result<(), Error> {
     let version = stored_version(tx)?;
     if import::is_unfinished(tx, schema)? {
-        return Err(Refusal::Conflict(
-            "the database holds only a part of a backup; finish that restore first".to_owned(),
+        return Err(Error::conflict(
+            "the database holds only a part of a backup; finish that restore first",
         ));
     }
     let is_empty = schema.is_empty(tx)?;
@@ -57,7 +57,7 @@ pub(crate) fn run(tx: &mut dyn Transaction, schema: Schema, output: &Output) -> 
 }
 
 /// Returns the number of rows.
-fn send_table(tx: &mut dyn Transaction, schema: Schema, table: &Table, output: &Output) -> Result<u64, Refusal> {
+fn send_table(tx: &mut dyn Transaction, schema: Schema, table: &Table, output: &Output) -> Result<u64, Error> {
     let send = |rows| {
         output.send(&Line::Page(Page {
             table: table.name.clone(),
@@ -92,28 +92,30 @@ fn size(cell: &Cell) -> usize {
 }
 
 /// Reads a table piece by piece: with a cursor on PostgreSQL, by `rowid` on SQLite.
-struct Cursor {
+struct Cursor<'a> {
     sql: String,
-    width: usize,
+    columns: &'a [String],
     /// On SQLite, the `rowid` of the last row that was read.
     after: Option<i64>,
 }
 
-impl Cursor {
-    fn open(tx: &mut dyn Transaction, schema: Schema, table: &Table) -> Result<Self, DbError> {
-        let (name, columns, width) = (&table.name, quoted(&table.columns), table.columns.len());
+impl<'a> Cursor<'a> {
+    fn open(tx: &mut dyn Transaction, schema: Schema, table: &'a Table) -> Result<Self, DbError> {
+        let (name, columns) = (&table.name, quoted(&table.columns));
         if schema.is_postgres {
             let declare = format!("DECLARE \"all_{name}\" NO SCROLL CURSOR FOR SELECT {columns} FROM \"{name}\"");
             tx.execute(&declare, &[])?;
             return Ok(Self {
                 sql: format!("FETCH {FETCH_ROWS} FROM \"all_{name}\""),
-                width,
+                columns: &table.columns,
                 after: None,
             });
         }
         Ok(Self {
-            sql: format!("SELECT {columns}, rowid FROM \"{name}\" WHERE rowid > $1 ORDER BY rowid LIMIT {FETCH_ROWS}"),
-            width,
+            sql: format!(
+                "SELECT {columns}, rowid AS rowid FROM \"{name}\" WHERE rowid > $1 ORDER BY rowid LIMIT {FETCH_ROWS}"
+            ),
+            columns: &table.columns,
             after: Some(i64::MIN),
         })
     }
@@ -123,11 +125,9 @@ impl Cursor {
         let rows = tx.query(&self.sql, self.after.map(Into::into).as_slice())?;
         let Some(last) = rows.last() else { return Ok(None) };
         if let Some(after) = &mut self.after {
-            *after = last.get(self.width)?;
+            *after = last.by_name("rowid")?;
         }
-        let cells = rows
-            .iter()
-            .map(|row| (0..self.width).map(|column| row.get(column)).collect());
-        cells.collect::<Result<_, _>>().map(Some)
+        let cells = |row: &Row| self.columns.iter().map(|column| row.by_name(column)).collect();
+        rows.iter().map(cells).collect::<Result<_, _>>().map(Some)
     }
 }

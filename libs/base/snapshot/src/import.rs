@@ -5,20 +5,32 @@
 //!
 //! The table `restore_progress` changes in the same transactions. It exists only in databases that were restored.
 
-use jobs::db::{MigrationError, Migrations, Value};
-use jobs::{DbError, Transaction};
-use requests::Refusal;
+use db::{DbError, MigrationError, Migrations, Transaction, Value, params, select};
+use error::Error;
+use serde::Deserialize;
 
 use crate::protocol::{BackupId, Begin, Finish, Page, Restore, Rows};
-use crate::tables::{Schema, quoted, stored_version, unsigned};
+use crate::tables::{Schema, quoted, stored_version};
 
 const PROGRESS: &str = "restore_progress";
 
 /// The one row of [`PROGRESS`].
+#[derive(Deserialize)]
 pub(crate) struct Progress {
-    pub(crate) restore: Restore,
+    backup: BackupId,
+    is_finished: bool,
     version: usize,
-    rows: u64,
+    loaded_rows: u64,
+}
+
+impl From<Progress> for Restore {
+    fn from(
+        Progress {
+            backup, is_finished, ..
+        }: Progress,
+    ) -> Self {
+        Self { backup, is_finished }
+    }
 }
 
 /// The last restore into this database, if there was one.
@@ -26,38 +38,25 @@ pub(crate) fn progress(tx: &mut dyn Transaction, schema: Schema) -> Result<Optio
     if !schema.catalog(tx)?.iter().any(|table| table.name == PROGRESS) {
         return Ok(None);
     }
-    let sql = format!("SELECT backup, is_finished, version, loaded_rows FROM {PROGRESS}");
-    let Some(row) = tx.query(&sql, &[])?.pop() else {
-        return Ok(None);
-    };
-    Ok(Some(Progress {
-        restore: Restore {
-            backup: BackupId(row.get(0)?),
-            is_finished: row.get(1)?,
-        },
-        version: unsigned(row.get(2)?)?,
-        rows: unsigned(row.get(3)?)?,
-    }))
+    tx.query_opt(select!(Progress, "FROM {PROGRESS}"), &[])
 }
 
 pub(crate) fn is_unfinished(tx: &mut dyn Transaction, schema: Schema) -> Result<bool, DbError> {
-    Ok(progress(tx, schema)?.is_some_and(|progress| !progress.restore.is_finished))
+    Ok(progress(tx, schema)?.is_some_and(|progress| !progress.is_finished))
 }
 
-pub(crate) fn begin(tx: &mut dyn Transaction, schema: Schema, begin: &Begin) -> Result<(), Refusal> {
+pub(crate) fn begin(tx: &mut dyn Transaction, schema: Schema, begin: &Begin) -> Result<(), Error> {
     let steps = schema.migrations.0.get(..begin.version);
     let steps = steps.filter(|steps| !steps.is_empty()).ok_or_else(|| {
         let (version, newest) = (begin.version, schema.newest_version());
-        Refusal::invalid(
+        Error::invalid(
             "version",
             format!("it is {version}, and this program knows 1 to {newest}; use the program that made the backup"),
         )
     })?;
     // The rows of an unfinished restore are all from a backup, because the service does not run on them.
     if !is_unfinished(tx, schema)? && !schema.is_empty(tx)? {
-        return Err(Refusal::Conflict(
-            "the database has data; expected an empty one".to_owned(),
-        ));
+        return Err(Error::conflict("the database has data; expected an empty one"));
     }
     for table in schema.tables(tx)?.iter().rev() {
         tx.execute(&format!("DROP TABLE \"{}\"", table.name), &[])?;
@@ -74,15 +73,15 @@ pub(crate) fn begin(tx: &mut dyn Transaction, schema: Schema, begin: &Begin) -> 
     tx.execute(&format!("DELETE FROM {PROGRESS}"), &[])?;
     tx.execute(
         &format!("INSERT INTO {PROGRESS} SELECT $1, 0, version, 0 FROM schema_version"),
-        &[(&begin.backup.0).into()],
+        params![begin.backup],
     )?;
     Ok(())
 }
 
-pub(crate) fn add(tx: &mut dyn Transaction, schema: Schema, rows: &Rows) -> Result<(), Refusal> {
+pub(crate) fn add(tx: &mut dyn Transaction, schema: Schema, rows: &Rows) -> Result<(), Error> {
     let progress = progress_of(tx, schema, &rows.backup)?;
     let end = rows.offset.saturating_add(rows.page.rows.len() as u64);
-    if end <= progress.rows {
+    if end <= progress.loaded_rows {
         // The response to an earlier request was lost.
         return Ok(());
     }
@@ -90,7 +89,7 @@ pub(crate) fn add(tx: &mut dyn Transaction, schema: Schema, rows: &Rows) -> Resu
     // The condition lets only one of two concurrent requests through.
     let advanced = tx.execute(
         &format!("UPDATE {PROGRESS} SET loaded_rows = $1 WHERE loaded_rows = $2"),
-        &[end.cast_signed().into(), rows.offset.cast_signed().into()],
+        params![end, rows.offset],
     )?;
     if advanced == 0 {
         return Ok(());
@@ -98,9 +97,9 @@ pub(crate) fn add(tx: &mut dyn Transaction, schema: Schema, rows: &Rows) -> Resu
     insert(tx, schema, &rows.page)
 }
 
-pub(crate) fn finish(tx: &mut dyn Transaction, schema: Schema, finish: &Finish) -> Result<(), Refusal> {
+pub(crate) fn finish(tx: &mut dyn Transaction, schema: Schema, finish: &Finish) -> Result<(), Error> {
     let progress = progress_of(tx, schema, &finish.backup)?;
-    if progress.restore.is_finished {
+    if progress.is_finished {
         return Ok(());
     }
     check_next(tx, &progress, finish.rows)?;
@@ -108,34 +107,34 @@ pub(crate) fn finish(tx: &mut dyn Transaction, schema: Schema, finish: &Finish) 
     migrate(tx, schema, schema.migrations)
 }
 
-fn progress_of(tx: &mut dyn Transaction, schema: Schema, backup: &BackupId) -> Result<Progress, Refusal> {
-    let progress = progress(tx, schema)?.filter(|progress| progress.restore.backup == *backup);
-    progress.ok_or_else(|| Refusal::Conflict(format!("no restore of the backup {:?} has begun", backup.0)))
+fn progress_of(tx: &mut dyn Transaction, schema: Schema, backup: &BackupId) -> Result<Progress, Error> {
+    let progress = progress(tx, schema)?.filter(|progress| progress.backup == *backup);
+    progress.ok_or_else(|| Error::conflict(format!("no restore of the backup {:?} has begun", backup.0)))
 }
 
 /// Checks that the restore has stopped exactly where the client continues.
-fn check_next(tx: &mut dyn Transaction, progress: &Progress, sent: u64) -> Result<(), Refusal> {
-    let why = if progress.restore.is_finished {
+fn check_next(tx: &mut dyn Transaction, progress: &Progress, sent: u64) -> Result<(), Error> {
+    let why = if progress.is_finished {
         "the restore has finished".to_owned()
-    } else if progress.rows != sent {
-        format!("{} rows have arrived; expected {sent}", progress.rows)
+    } else if progress.loaded_rows != sent {
+        format!("{} rows have arrived; expected {sent}", progress.loaded_rows)
     } else if stored_version(tx)? != progress.version {
         "the service was restarted and has migrated its tables".to_owned()
     } else {
         return Ok(());
     };
-    Err(Refusal::Conflict(why))
+    Err(Error::conflict(why))
 }
 
-fn insert(tx: &mut dyn Transaction, schema: Schema, page: &Page) -> Result<(), Refusal> {
+fn insert(tx: &mut dyn Transaction, schema: Schema, page: &Page) -> Result<(), Error> {
     // The names become a part of SQL, so only those of the catalog are accepted.
     let tables = schema.tables(tx)?;
     let table = tables.iter().find(|table| table.name == page.table);
-    let table = table.ok_or_else(|| Refusal::invalid("page.table", format!("there is no table {:?}", page.table)))?;
+    let table = table.ok_or_else(|| Error::invalid("page.table", format!("there is no table {:?}", page.table)))?;
     // The queue's tables are always at their newest version, so an older snapshot may lack columns there.
     if page.columns.is_empty() || !page.columns.iter().all(|column| table.columns.contains(column)) {
         let issue = format!("they are {:?}; expected some of {:?}", page.columns, table.columns);
-        return Err(Refusal::invalid("page.columns", issue));
+        return Err(Error::invalid("page.columns", issue));
     }
     let width = page.columns.len();
     let places: Vec<_> = (1..=width).map(|number| format!("${number}")).collect();
@@ -144,20 +143,20 @@ fn insert(tx: &mut dyn Transaction, schema: Schema, page: &Page) -> Result<(), R
     for (index, row) in page.rows.iter().enumerate() {
         if row.len() != width {
             let issue = format!("it has {} values; expected {width}", row.len());
-            return Err(Refusal::invalid(format!("page.rows[{index}]"), issue));
+            return Err(Error::invalid(format!("page.rows[{index}]"), issue));
         }
         tx.send(&sql, &row.iter().map(Value::from).collect::<Vec<_>>())?;
     }
     Ok(())
 }
 
-fn migrate(tx: &mut dyn Transaction, schema: Schema, migrations: Migrations) -> Result<(), Refusal> {
+fn migrate(tx: &mut dyn Transaction, schema: Schema, migrations: Migrations) -> Result<(), Error> {
     if schema.is_postgres {
         // A step may take long on full tables.
         tx.execute("SET LOCAL statement_timeout TO 0", &[])?;
     }
     migrations.run(tx).map_err(|error| match error {
         MigrationError::Db(error) => error.into(),
-        other => Refusal::Conflict(other.to_string()),
+        other => Error::conflict(other.to_string()),
     })
 }

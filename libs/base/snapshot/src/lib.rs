@@ -19,9 +19,8 @@ mod tables;
 use std::sync::Arc;
 
 use access::Access;
+use db::{Database, DbError, Migrations};
 use futures_util::future::BoxFuture;
-use jobs::db::Migrations;
-use jobs::{Database, DbError};
 use service::Shutdown;
 use service::http::Routes;
 use tokio::net::TcpListener;

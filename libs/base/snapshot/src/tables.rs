@@ -1,15 +1,15 @@
 //! The tables of a service, as the catalog of its database lists them.
 
-use jobs::db::Migrations;
-use jobs::{DbError, Transaction};
+use db::{DbError, Migrations, Transaction};
+use serde::Deserialize;
 
 /// The heartbeats of running processes. They are not saved, so that the jobs of those processes run again at once after a restore.
 pub(crate) const WORKERS: &str = "workers";
 /// The queue's tables that can have rows without any job.
 const QUEUE_STATE: [&str; 2] = [WORKERS, "lanes"];
 
-const SQLITE_CATALOG: &str = "SELECT t.name, c.name FROM sqlite_schema AS t, pragma_table_info(t.name) AS c
-     WHERE t.type = 'table' ORDER BY t.name, c.cid";
+const SQLITE_CATALOG: &str = "SELECT t.name AS table_name, c.name AS column_name
+     FROM sqlite_schema AS t, pragma_table_info(t.name) AS c WHERE t.type = 'table' ORDER BY t.name, c.cid";
 const POSTGRES_CATALOG: &str = "SELECT table_name::text, column_name::text FROM information_schema.columns
      WHERE table_schema = current_schema() ORDER BY table_name, ordinal_position";
 
@@ -27,6 +27,12 @@ pub(crate) struct Table {
     pub(crate) columns: Vec<String>,
 }
 
+#[derive(Deserialize)]
+struct CatalogRow {
+    table_name: String,
+    column_name: String,
+}
+
 impl Schema {
     /// The newest version of the tables that this program knows.
     pub(crate) fn newest_version(self) -> usize {
@@ -41,8 +47,8 @@ impl Schema {
             SQLITE_CATALOG
         };
         let mut tables: Vec<Table> = Vec::new();
-        for row in tx.query(sql, &[])? {
-            let (name, column) = (row.get::<String>(0)?, row.get(1)?);
+        for row in tx.query_as::<CatalogRow>(sql, &[])? {
+            let (name, column) = (row.table_name, row.column_name);
             match tables.last_mut() {
                 Some(table) if table.name == name => table.columns.push(column),
                 _ => tables.push(Table {
@@ -78,13 +84,7 @@ impl Schema {
 
 /// The version that the tables have: the number of migrations that have run.
 pub(crate) fn stored_version(tx: &mut dyn Transaction) -> Result<usize, DbError> {
-    let rows = tx.query("SELECT version FROM schema_version", &[])?;
-    rows.first().map_or(Ok(0), |row| unsigned(row.get(0)?))
-}
-
-/// A stored count.
-pub(crate) fn unsigned<T: TryFrom<i64>>(number: i64) -> Result<T, DbError> {
-    T::try_from(number).map_err(|_| DbError::Unexpected(format!("{number} is no count")))
+    Ok(tx.query_opt("SELECT version FROM schema_version", &[])?.unwrap_or(0))
 }
 
 /// Column names as a list in SQL.
@@ -93,18 +93,15 @@ pub(crate) fn quoted(columns: &[String]) -> String {
 }
 
 /// The words after `TABLE`, `IF NOT EXISTS` and `RENAME TO`. They include the name of every table that the migrations make.
-fn table_names(migrations: Migrations) -> Vec<&'static str> {
-    let words: Vec<&str> = migrations
-        .0
-        .iter()
-        .flat_map(|step| step.split(|c: char| !c.is_alphanumeric() && c != '_'))
-        .filter(|word| !word.is_empty())
-        .collect();
+fn table_names(migrations: Migrations) -> Vec<String> {
+    let sql = migrations.statements().collect::<Vec<_>>().join(" ");
+    let words = sql.split(|c: char| !c.is_alphanumeric() && c != '_');
+    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
     let precedes_name = |word: &str| {
         ["TABLE", "EXISTS", "TO"]
             .iter()
             .any(|key| word.eq_ignore_ascii_case(key))
     };
     let pairs = words.windows(2).filter(|pair| precedes_name(pair[0]));
-    pairs.map(|pair| pair[1]).collect()
+    pairs.map(|pair| pair[1].to_owned()).collect()
 }

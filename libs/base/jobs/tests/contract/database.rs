@@ -102,8 +102,8 @@ async fn who_comes_second_sees_what_the_first_has_stored() {
             let db = db.clone();
             tokio::spawn(async move {
                 db.write(move |tx| {
-                    if let Some(row) = tx.query("SELECT owner FROM keys WHERE key = 'k'", &[])?.first() {
-                        return row.get(0);
+                    if let Some(first) = tx.query_opt("SELECT owner FROM keys WHERE key = 'k'", &[])? {
+                        return Ok(first);
                     }
                     tx.execute("INSERT INTO keys VALUES ('k', $1)", &[owner.into()])?;
                     Ok::<i64, DbError>(owner)

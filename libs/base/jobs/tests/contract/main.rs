@@ -9,6 +9,7 @@ mod poison;
 mod postgres;
 mod queue;
 mod tls;
+mod typed;
 mod worker;
 
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use jobs::db::Migrations;
 use jobs::testing::Server;
 use jobs::{Database, DbError, Transaction};
 use outbound::tls::client_config;
+use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
 /// The queue's tables, and one for results. Nothing keeps a result from being recorded twice but the queue.
@@ -78,10 +80,9 @@ async fn execute(db: &Database, sql: &'static str) {
     db.write(move |tx| tx.execute(sql, &[])).await.unwrap();
 }
 
-/// The first value of a query.
-async fn value<T: jobs::db::Column>(db: &Database, sql: &'static str) -> T {
-    let rows = db.read(move |tx| tx.query(sql, &[])).await.unwrap();
-    rows[0].get(0).unwrap()
+/// The only value of a query.
+async fn value<T: DeserializeOwned + Send + 'static>(db: &Database, sql: &'static str) -> T {
+    db.read(move |tx| tx.query_one(sql, &[])).await.unwrap()
 }
 
 /// The tables in a PostgreSQL database. Certificates are those that browsers trust.
@@ -92,5 +93,7 @@ async fn postgres(url: &str, tables: Migrations) -> anyhow::Result<Database> {
 /// The runs that recorded a result, by job.
 fn results(tx: &mut dyn Transaction) -> Result<Vec<(String, i64)>, DbError> {
     let rows = tx.query("SELECT job, run FROM results ORDER BY job, run", &[])?;
-    rows.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect()
+    rows.iter()
+        .map(|row| Ok((row.by_name("job")?, row.by_name("run")?)))
+        .collect()
 }

@@ -9,6 +9,7 @@ use jobs::{Database, DbError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 
+use super::typed::Committed;
 use super::worker::{Actor, HOUR_MS, add, start_with, wait_for};
 use super::{TABLES, eventually, execute, open, postgres, results, value};
 
@@ -122,8 +123,12 @@ async fn a_lost_commit_reply_gives_an_unknown_outcome_unless_the_retry_succeeds(
     let Some(server) = Server::shared() else { return };
     let direct = server.new_database();
     let db = behind_lossy_proxy(server.socket(), direct.rsplit('/').next().unwrap()).await;
+    let committed = Committed::default();
     let insert_once = |job: &'static str, if_present: Result<(), DbError>| {
+        let (committed, mut attempt) = (committed.clone(), 0);
         db.write(move |tx| {
+            attempt += 1;
+            committed.note(tx, attempt);
             if !tx
                 .query("SELECT job FROM results WHERE job = $1", &[job.into()])?
                 .is_empty()
@@ -138,6 +143,7 @@ async fn a_lost_commit_reply_gives_an_unknown_outcome_unless_the_retry_succeeds(
     let rejected = insert_once("single", Err(DbError::Conflict("it exists".to_owned()))).await;
     assert!(matches!(rejected, Err(DbError::OutcomeUnknown(_))), "{rejected:?}");
     assert_eq!(db.read(results).await.unwrap().len(), 2);
+    assert_eq!(committed.numbers(), [2], "only a confirmed commit runs its actions");
 }
 
 /// The database behind a proxy that drops the reply to the commit of each transaction that says "lose the reply".

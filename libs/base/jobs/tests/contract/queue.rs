@@ -222,7 +222,7 @@ async fn the_released_tables_are_upgraded_with_their_jobs() {
             let rows = "INSERT INTO jobs VALUES ('failed', 'send', '{}', 'a', 2, 'waiting', 1, 99, 1, 1, 1000, NULL, NULL, '400');
                         INSERT INTO jobs VALUES ('fresh', 'send', '{}', 'a', 2, 'waiting', 2, 99, 0, 0, 0, NULL, NULL, NULL);
                         INSERT INTO lanes VALUES ('a', 1, 0)";
-            let script = [drop, jobs::queue::TABLES, rows].concat();
+            let script = [drop, include_str!("../../migrations/0001_queue.sql"), rows].concat();
             script.split(';').try_for_each(|sql| tx.execute(sql, &[]).map(|_| ()))
         };
         db.write(as_released).await.unwrap();

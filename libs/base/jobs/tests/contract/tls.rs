@@ -35,7 +35,7 @@ async fn a_connection_is_encrypted_on_request_and_the_certificate_is_checked() {
     let tls = client_config(Some(&certificate)).unwrap();
     let db = Database::postgres(&url, "shop", TABLES, tls).await.unwrap();
     let rows = db.read(|tx| tx.query("SELECT count(*) FROM jobs", &[])).await.unwrap();
-    assert_eq!(rows[0].get::<i64>(0).unwrap(), 0);
+    assert_eq!(rows[0].parse::<i64>().unwrap(), 0);
 
     let error = postgres(&format!("{plain}?sslmode=require"), TABLES).await.unwrap_err();
     assert!(format!("{error:#}").contains("TLS"), "{error:#}");

@@ -22,7 +22,9 @@ use self::connection::{Attempt, Connection};
 use self::connector::Connector;
 use self::url::ServerUrl;
 pub use self::url::{URL_FORM, check_url};
-use super::{Access, Call, DbError, Migrations, SNAPSHOTS, block};
+use crate::call::{Access, Call, SNAPSHOTS, block};
+use crate::error::DbError;
+use crate::migrations::Migrations;
 
 /// Connections of one process, without those of snapshots and holds.
 const CONNECTIONS: usize = 16;

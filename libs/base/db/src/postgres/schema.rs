@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 use anyhow::{anyhow, bail};
 
 use super::connector::{Connector, LOCK_CLASS};
-use crate::db::{Access, Migrations, Transaction};
+use crate::call::Access;
+use crate::migrations::Migrations;
+use crate::transaction::Transaction;
 
 /// Brings the tables up to date. Call it only on a blocking thread.
 pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Result<()> {
@@ -37,12 +39,12 @@ pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Resu
 
 /// Creates the schema if it is missing. `CREATE SCHEMA IF NOT EXISTS` would need a privilege on the database even if it exists.
 fn provide_schema(tx: &mut dyn Transaction, schema: &str) -> anyhow::Result<()> {
-    let found = tx.query(
+    let may_create = tx.query_opt(
         "SELECT (has_schema_privilege(oid, 'USAGE') AND has_schema_privilege(oid, 'CREATE'))::int
          FROM pg_catalog.pg_namespace WHERE nspname::text = $1",
         &[schema.into()],
     )?;
-    match found.first().map(|row| row.get::<bool>(0)).transpose()? {
+    match may_create {
         Some(true) => Ok(()),
         Some(false) => bail!(
             "this user may not create tables in the schema {schema}; \

@@ -1,6 +1,8 @@
 //! Values in rows and parameters.
 
-use super::DbError;
+use std::sync::Arc;
+
+use crate::error::DbError;
 
 /// A value of one column.
 #[derive(Debug, Clone, PartialEq)]
@@ -107,15 +109,31 @@ impl<T: Column> Column for Option<T> {
 
 /// A row of a query result.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Row(pub(super) Vec<Value>);
+pub struct Row {
+    /// The names of the columns, shared by all rows of a result.
+    pub(crate) columns: Arc<[String]>,
+    pub(crate) values: Vec<Value>,
+}
 
 impl Row {
+    /// The value of the column with this name, for tables whose columns are known only at run time.
+    ///
+    /// # Errors
+    /// There is no such column, or it has another type.
+    pub fn by_name<T: Column>(&self, name: &str) -> Result<T, DbError> {
+        let index = self.columns.iter().position(|column| column == name);
+        let value = index.map(|index| &self.values[index]);
+        value
+            .and_then(T::read)
+            .ok_or_else(|| DbError::Unexpected(format!("column `{name}` is {value:?}")))
+    }
+
     /// The value of a column, counted from 0.
     ///
     /// # Errors
     /// There is no such column, or it has another type.
     pub fn get<T: Column>(&self, column: usize) -> Result<T, DbError> {
-        let value = self.0.get(column);
+        let value = self.values.get(column);
         value
             .and_then(T::read)
             .ok_or_else(|| DbError::Unexpected(format!("column {column} is {value:?}")))

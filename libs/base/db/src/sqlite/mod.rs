@@ -7,17 +7,21 @@
 //! error. If a sync fails, the operating system may have dropped what it could not write, and a later sync can succeed without
 //! it. So all connections are closed, SQLite's log is written again, and the database is opened anew.
 
+mod statements;
+
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use rusqlite::types::{ToSqlOutput, ValueRef};
-use rusqlite::{Connection, ErrorCode, OpenFlags, ToSql};
+use rusqlite::{Connection, ErrorCode, OpenFlags};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::{Access, Call, DbError, MigrationError, Migrations, Row, SNAPSHOTS, Transaction, Value, block, call};
+use self::statements::{Open, db_error};
+use crate::call::{Access, Call, SNAPSHOTS, block, call};
+use crate::error::DbError;
+use crate::migrations::{MigrationError, Migrations};
 
 /// `PRAGMA application_id` of our files: "DDJB".
 const APPLICATION_ID: i32 = 0x4444_4A42;
@@ -199,7 +203,7 @@ impl Readers {
         let read = || {
             let connection = connection.map_or_else(|| open_reader(&self.path), Ok)?;
             connection.execute_batch("BEGIN")?;
-            call.run(&mut Open(&connection));
+            call.run(&mut Open::new(&connection));
             connection.execute_batch("ROLLBACK")?;
             Ok(connection)
         };
@@ -327,7 +331,7 @@ fn run_together(connection: &Connection, calls: &mut [Box<dyn Call>]) -> Result<
     execute("BEGIN IMMEDIATE")?;
     for call in calls {
         execute("SAVEPOINT work")?;
-        let succeeded = call.run(&mut Open(connection));
+        let succeeded = call.run(&mut Open::new(connection));
         if connection.is_autocommit() {
             return Err(Failure::RolledBack);
         }
@@ -388,93 +392,6 @@ fn keep_savepoints_in_memory(connection: &Connection) -> rusqlite::Result<()> {
 fn migrate(connection: &Connection, tables: Migrations) -> Result<(), MigrationError> {
     let db = |error: rusqlite::Error| MigrationError::Db(db_error(&error));
     connection.execute_batch("BEGIN IMMEDIATE").map_err(db)?;
-    tables.run(&mut Open(connection))?;
+    tables.run(&mut Open::new(connection))?;
     connection.execute_batch("COMMIT").map_err(db)
-}
-
-fn db_error(error: &rusqlite::Error) -> DbError {
-    let text = error.to_string();
-    match error.sqlite_error_code() {
-        Some(ErrorCode::ConstraintViolation) => DbError::Conflict(text),
-        Some(
-            ErrorCode::DiskFull
-            | ErrorCode::SystemIoFailure
-            | ErrorCode::DatabaseBusy
-            | ErrorCode::DatabaseLocked
-            | ErrorCode::CannotOpen
-            | ErrorCode::ReadOnly
-            | ErrorCode::OutOfMemory,
-        ) => DbError::Unavailable(text),
-        _ => DbError::Unexpected(text),
-    }
-}
-
-/// A connection with an open transaction.
-struct Open<'a>(&'a Connection);
-
-impl Open<'_> {
-    /// Prepares a statement and binds its values. SQLite numbers `$2` and `$1` in the order in which they occur, so they
-    /// are bound by name.
-    fn bound(&self, sql: &str, values: &[Value]) -> rusqlite::Result<rusqlite::CachedStatement<'_>> {
-        let mut statement = self.0.prepare_cached(sql)?;
-        for index in 1..=statement.parameter_count() {
-            let number = statement
-                .parameter_name(index)
-                .and_then(|name| name.strip_prefix('$')?.parse::<usize>().ok());
-            let value = number.and_then(|number| values.get(number.checked_sub(1)?));
-            let value = value.ok_or(rusqlite::Error::InvalidParameterCount(index, values.len()))?;
-            statement.raw_bind_parameter(index, value)?;
-        }
-        Ok(statement)
-    }
-}
-
-impl Transaction for Open<'_> {
-    fn query(&mut self, sql: &str, values: &[Value]) -> Result<Vec<Row>, DbError> {
-        let query = || {
-            let mut statement = self.bound(sql, values)?;
-            let columns = statement.column_count();
-            let mut rows = statement.raw_query();
-            let mut found = Vec::new();
-            while let Some(row) = rows.next()? {
-                let row = (0..columns).map(|column| row.get_ref(column).map(value));
-                found.push(Row(row.collect::<rusqlite::Result<_>>()?));
-            }
-            Ok(found)
-        };
-        query().map_err(|error| db_error(&error))
-    }
-
-    fn execute(&mut self, sql: &str, values: &[Value]) -> Result<u64, DbError> {
-        let changed = self
-            .bound(sql, values)
-            .and_then(|mut statement| statement.raw_execute());
-        changed.map(|rows| rows as u64).map_err(|error| db_error(&error))
-    }
-
-    fn used_bytes(&mut self) -> Result<Option<i64>, DbError> {
-        let pages = "SELECT (page_count - freelist_count) * page_size
-                     FROM pragma_page_count(), pragma_freelist_count(), pragma_page_size()";
-        self.query(pages, &[])?.first().map(|row| row.get(0)).transpose()
-    }
-}
-
-impl ToSql for Value {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(match self {
-            Self::Null => ValueRef::Null,
-            Self::Integer(value) => ValueRef::Integer(*value),
-            Self::Real(value) => ValueRef::Real(*value),
-            Self::Text(value) => ValueRef::Text(value.as_bytes()),
-        }))
-    }
-}
-
-fn value(found: ValueRef<'_>) -> Value {
-    match found {
-        ValueRef::Null => Value::Null,
-        ValueRef::Integer(value) => Value::Integer(value),
-        ValueRef::Real(value) => Value::Real(value),
-        ValueRef::Text(value) | ValueRef::Blob(value) => Value::Text(String::from_utf8_lossy(value).into_owned()),
-    }
 }

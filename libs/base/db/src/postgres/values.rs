@@ -1,10 +1,13 @@
 //! Converts parameters and rows between [`Value`] and PostgreSQL's types.
 
+use std::sync::Arc;
+
 use tokio_postgres::Error;
 use tokio_postgres::types::private::BytesMut;
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 
-use crate::db::{DbError, Row, Value};
+use crate::error::DbError;
+use crate::value::{Row, Value};
 
 pub(super) fn parameters(values: &[Value]) -> Vec<&(dyn ToSql + Sync)> {
     values.iter().map(|value| value as &(dyn ToSql + Sync)).collect()
@@ -30,7 +33,19 @@ impl ToSql for Value {
     to_sql_checked!();
 }
 
-pub(super) fn row(found: &tokio_postgres::Row) -> Result<Row, DbError> {
+pub(super) fn rows(found: &[tokio_postgres::Row]) -> Result<Vec<Row>, DbError> {
+    let Some(first) = found.first() else {
+        return Ok(Vec::new());
+    };
+    let names: Arc<[String]> = first.columns().iter().map(|column| column.name().to_owned()).collect();
+    let row = |found| {
+        let columns = Arc::clone(&names);
+        values(found).map(|values| Row { columns, values })
+    };
+    found.iter().map(row).collect()
+}
+
+fn values(found: &tokio_postgres::Row) -> Result<Vec<Value>, DbError> {
     let unexpected = |error: Error| DbError::Unexpected(error.to_string());
     let value = |(index, column): (usize, &tokio_postgres::Column)| {
         Ok(match *column.type_() {
@@ -44,11 +59,5 @@ pub(super) fn row(found: &tokio_postgres::Row) -> Result<Row, DbError> {
             ref other => return Err(DbError::Unexpected(format!("{} is {other}", column.name()))),
         })
     };
-    found
-        .columns()
-        .iter()
-        .enumerate()
-        .map(value)
-        .collect::<Result<_, _>>()
-        .map(Row)
+    found.columns().iter().enumerate().map(value).collect()
 }

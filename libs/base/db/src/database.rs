@@ -1,121 +1,36 @@
-//! Transactions in SQLite or PostgreSQL.
-//!
-//! Both databases get the same SQL. Columns are `TEXT`, `BIGINT` or `DOUBLE PRECISION`, JSON is text, times are Unix
-//! milliseconds, and parameters are `$1`, `$2` and so on.
-//!
-//! The work of a transaction is an ordinary function, not async. So no transaction can stay open while somebody waits
-//! for the network.
-
-mod call;
-mod error;
-mod hold;
-mod migrations;
-mod postgres;
-mod sqlite;
-mod under_way;
-mod value;
-mod watch;
+//! A database of either kind, and the kinds of transactions on it.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustls::ClientConfig;
-use tokio::sync::{RwLock, Semaphore};
+use tokio::sync::RwLock;
 
-use self::call::{Call, call};
-pub use self::error::DbError;
-pub use self::hold::Hold;
-pub use self::migrations::{MigrationError, Migrations};
-use self::postgres::Postgres;
-pub use self::postgres::{URL_FORM, check_url};
-use self::sqlite::Sqlite;
-pub(crate) use self::under_way::UnderWay;
-pub use self::value::{Column, Row, Value};
+use crate::call::{Access, Call, call};
+use crate::error::DbError;
+use crate::migrations::Migrations;
+use crate::postgres::Postgres;
+use crate::sqlite::Sqlite;
+use crate::transaction::Transaction;
+use crate::under_way::UnderWay;
 
 /// How long [`Database::scrub`] waits for readers to release the write-ahead log, and the pause between its tries.
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(30);
 const SCRUB_PAUSE: Duration = Duration::from_millis(20);
 /// How long [`Database::close`] waits for transactions and for the copy of the log.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Most concurrent snapshots.
-const SNAPSHOTS: usize = 2;
-
-/// An open transaction.
-pub trait Transaction {
-    /// Runs one statement and returns its rows.
-    ///
-    /// # Errors
-    /// The statement failed. The work returns the error, and all its changes are undone.
-    fn query(&mut self, sql: &str, values: &[Value]) -> Result<Vec<Row>, DbError>;
-
-    /// Runs one statement and returns the number of rows that it changed.
-    ///
-    /// # Errors
-    /// As for [`query`](Self::query).
-    fn execute(&mut self, sql: &str, values: &[Value]) -> Result<u64, DbError>;
-
-    /// Runs a statement whose result nobody needs. Its error may come with the next statement, or with the commit.
-    ///
-    /// # Errors
-    /// As for [`query`](Self::query).
-    fn send(&mut self, sql: &str, values: &[Value]) -> Result<(), DbError> {
-        self.execute(sql, values).map(drop)
-    }
-
-    /// The `SELECT` suffix that locks the selected rows and skips rows that others have locked. Empty on SQLite, where one
-    /// transaction writes at a time.
-    fn skip_locked(&self) -> &'static str {
-        ""
-    }
-
-    /// The `SELECT` suffix that locks the selected rows until the commit. Empty on SQLite, which has a single writer.
-    fn for_update(&self) -> &'static str {
-        ""
-    }
-
-    /// Bytes in use on SQLite, without free pages. `None` on PostgreSQL, whose operator monitors the disk.
-    ///
-    /// # Errors
-    /// As for [`query`](Self::query).
-    fn used_bytes(&mut self) -> Result<Option<i64>, DbError> {
-        Ok(None)
-    }
-}
-
-/// What a transaction may do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Access {
-    Read,
-    /// A long read that runs once.
-    Snapshot,
-    Write,
-    /// A write that records the result of a job, and so waits for a [`Hold`].
-    Record,
-}
-
-/// Runs `work` on a blocking thread once a permit is free. The work holds the permit until it ends, even if the caller gives up.
-/// Returns `None` if it panics.
-async fn block<T: Send + 'static>(places: &Arc<Semaphore>, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let place = Arc::clone(places).acquire_owned().await.ok()?;
-    let run = move || {
-        let result = work();
-        drop(place);
-        result
-    };
-    tokio::task::spawn_blocking(run).await.ok()
-}
 
 /// A database. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Database {
-    engine: Engine,
-    /// Locked shared while this process records a result, and exclusively by a [`Hold`].
-    results: Arc<RwLock<()>>,
+    pub(crate) engine: Engine,
+    /// Locked shared while this process records a result, and exclusively by a [`Hold`](crate::Hold).
+    pub(crate) results: Arc<RwLock<()>>,
 }
 
 #[derive(Debug, Clone)]
-enum Engine {
+pub(crate) enum Engine {
     Sqlite(Sqlite),
     Postgres(Postgres),
 }
@@ -138,7 +53,7 @@ impl Database {
         Ok(Self::new(Engine::Sqlite(opened)))
     }
 
-    /// Uses a PostgreSQL server, which any number of processes may share. The tables are in the schema `schema`. [`URL_FORM`]
+    /// Uses a PostgreSQL server, which any number of processes may share. The tables are in the schema `schema`. [`URL_FORM`](crate::URL_FORM)
     /// describes the URL. Unless it has an `sslrootcert`, an encrypted connection needs a certificate that `tls` trusts.
     ///
     /// # Errors
@@ -156,7 +71,9 @@ impl Database {
     }
 
     /// Runs `work` in one transaction, and again after a conflict or a broken connection. So `work` must have no effect
-    /// outside the transaction. If the connection breaks during a commit, the transaction may have taken effect or not:
+    /// outside the transaction, except through `on_commit`.
+    ///
+    /// If the connection breaks during a commit, the transaction may have taken effect or not:
     /// `work` must therefore first check whether its own rows already exist.
     ///
     /// # Errors
@@ -210,8 +127,11 @@ impl Database {
         self.run(once, Access::Snapshot).await
     }
 
-    /// Like [`write`](Self::write), but waits while results are on [`Hold`].
-    pub(crate) async fn record<T, E>(
+    /// Like [`write`](Self::write), for the result of a call to another service: it waits while results are on [`Hold`](crate::Hold).
+    ///
+    /// # Errors
+    /// As for [`write`](Self::write).
+    pub async fn record<T, E>(
         &self,
         work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
     ) -> Result<T, E>

@@ -24,7 +24,7 @@ impl DbError {
         matches!(self, Self::Unavailable(_) | Self::OutcomeUnknown(_))
     }
 
-    pub(super) fn closed() -> Self {
+    pub(crate) fn closed() -> Self {
         Self::Unavailable("it is closed".to_owned())
     }
 }

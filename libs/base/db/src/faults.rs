@@ -1,6 +1,6 @@
 //! For tests: a program that dies between any two transactions.
 
-use crate::db::{Database, DbError, Transaction};
+use crate::{Database, DbError, Transaction};
 
 /// What happens to one transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::error::Error as _;
 use tokio_postgres::Error;
 use tokio_postgres::error::{Severity, SqlState};
 
-use crate::db::DbError;
+use crate::error::DbError;
 
 /// The classes of SQLSTATE that a retry may get past: connection exception (which PgBouncer uses for all its errors),
 /// transaction rollback, insufficient resources, operator intervention and system error.

@@ -1,13 +1,44 @@
 //! A queued transaction with its types erased, so that the engines are compiled once and not for each result type.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
-use super::{DbError, Transaction};
+use crate::error::DbError;
+use crate::transaction::{CommitAction, Transaction};
+
+/// Most concurrent snapshots.
+pub(crate) const SNAPSHOTS: usize = 2;
+
+/// What a transaction may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    /// A long read that runs once.
+    Snapshot,
+    Write,
+    /// A write that records a result, and so waits for a [`Hold`](crate::Hold).
+    Record,
+}
+
+/// Runs `work` on a blocking thread once a permit is free. The work holds the permit until it ends, even if the caller gives up.
+/// Returns `None` if it panics.
+pub(crate) async fn block<T: Send + 'static>(
+    places: &Arc<Semaphore>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let place = Arc::clone(places).acquire_owned().await.ok()?;
+    let run = move || {
+        let result = work();
+        drop(place);
+        result
+    };
+    tokio::task::spawn_blocking(run).await.ok()
+}
 
 /// The work of one transaction, and the channel to its caller.
-pub(super) trait Call: Send {
+pub(crate) trait Call: Send {
     /// Runs the work. Returns false if its changes must be undone.
     fn run(&mut self, tx: &mut dyn Transaction) -> bool;
 
@@ -21,6 +52,8 @@ pub(super) trait Call: Send {
 struct Typed<W, T, E> {
     work: W,
     result: Option<Result<T, E>>,
+    /// Those of the last run.
+    actions: Vec<CommitAction>,
     caller: oneshot::Sender<Result<T, E>>,
 }
 
@@ -34,6 +67,8 @@ where
         // A panic fails this call and nothing else. Its message is already logged.
         let panicked = |_| Err(DbError::Unexpected("the transaction panicked".to_owned()).into());
         let result = catch_unwind(AssertUnwindSafe(|| (self.work)(tx))).unwrap_or_else(panicked);
+        // Taken even after a failure: the next call in the same SQLite commit must not inherit them.
+        self.actions = tx.commit_actions().map(std::mem::take).unwrap_or_default();
         self.result.insert(result).is_ok()
     }
 
@@ -45,7 +80,13 @@ where
         let result = match (self.result, committed) {
             (Some(Err(error)), _) => Err(error),
             (_, Err(error)) => Err(error.into()),
-            (Some(result), Ok(())) => result,
+            (Some(result), Ok(())) => {
+                for action in self.actions {
+                    // A panic is already logged, and the commit stands.
+                    drop(catch_unwind(AssertUnwindSafe(action)));
+                }
+                result
+            }
             (None, Ok(())) => Err(DbError::Unexpected("the work did not run".to_owned()).into()),
         };
         // A caller that has given up needs no result.
@@ -54,7 +95,7 @@ where
 }
 
 /// Wraps `work` in a [`Call`]. The receiver gets its result.
-pub(super) fn call<T, E>(
+pub(crate) fn call<T, E>(
     work: impl FnMut(&mut dyn Transaction) -> Result<T, E> + Send + 'static,
 ) -> (Box<dyn Call>, oneshot::Receiver<Result<T, E>>)
 where
@@ -65,6 +106,7 @@ where
     let call = Typed {
         work,
         result: None,
+        actions: Vec::new(),
         caller,
     };
     (Box::new(call), result)

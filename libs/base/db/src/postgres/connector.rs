@@ -17,7 +17,8 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use super::connection::{Connection, Session, Traffic};
 use super::errors::{db_error, has_class};
 use super::url::ServerUrl;
-use crate::db::{Access, DbError};
+use crate::call::Access;
+use crate::error::DbError;
 
 /// The timeout of a TCP connect to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

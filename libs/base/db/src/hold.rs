@@ -1,4 +1,4 @@
-//! A hold on recording the results of jobs, so that the snapshots of two services that call each other fit together.
+//! A hold on recording results ([`Database::record`]), so that the snapshots of two services that call each other fit together.
 //!
 //! Within a process it is a lock. On PostgreSQL it is also an advisory lock in an open transaction, which the server ends when
 //! the holder dies or stays silent for too long.
@@ -10,8 +10,9 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
-use super::postgres::ResultsLock;
-use super::{Database, DbError, Engine};
+use crate::database::{Database, Engine};
+use crate::error::DbError;
+use crate::postgres::ResultsLock;
 
 /// Longest hold.
 const HOLD_MAX: Duration = Duration::from_mins(1);
@@ -20,7 +21,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// How often a hold confirms that its connection, and so its lock, is still there.
 const CONFIRM_EVERY: Duration = Duration::from_millis(100);
 
-/// While it lasts, no worker of any process records a result. Other transactions go on. Dropping it ends it.
+/// While it lasts, no process records a result. Other transactions go on. Dropping it ends it.
 #[derive(Debug)]
 #[must_use = "dropping a hold ends it"]
 pub struct Hold {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use service::{Heartbeat, Shutdown, Tasks};
 use tokio::time::sleep;
 
-use super::{Database, DbError, Engine};
+use crate::database::{Database, Engine};
+use crate::error::DbError;
 
 /// The pause between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(1);

@@ -13,8 +13,11 @@ use tokio::runtime::Handle;
 use tokio_postgres::{Client, Error, SimpleQueryMessage, Statement};
 
 use super::errors::{db_error, is_disconnect, is_read_only};
-use super::values::{parameters, row};
-use crate::db::{Access, Call, DbError, Row, Transaction, Value};
+use super::values::{parameters, rows};
+use crate::call::{Access, Call};
+use crate::error::DbError;
+use crate::transaction::{CommitAction, Transaction};
+use crate::value::{Row, Value};
 
 /// Most statements that are buffered before they are sent.
 const UNSENT_MAX: usize = 30;
@@ -160,6 +163,7 @@ impl Connection {
             unsent: Vec::new(),
             is_held: false,
             failure: None,
+            actions: Vec::new(),
         }
     }
 
@@ -190,6 +194,7 @@ pub(super) struct Open<'a> {
     is_held: bool,
     /// The first error, even if the work ignored it: PostgreSQL refuses all further statements.
     failure: Option<DbError>,
+    actions: Vec<CommitAction>,
 }
 
 impl Open<'_> {
@@ -309,9 +314,8 @@ impl Open<'_> {
 impl Transaction for Open<'_> {
     fn query(&mut self, sql: &str, values: &[Value]) -> Result<Vec<Row>, DbError> {
         let statement = self.prepare(sql)?;
-        let rows = self.wait(self.client.query(&statement, &parameters(values)))?;
-        let rows = rows.iter().map(row).collect();
-        self.seen(rows)
+        let found = self.wait(self.client.query(&statement, &parameters(values)))?;
+        self.seen(rows(&found))
     }
 
     fn execute(&mut self, sql: &str, values: &[Value]) -> Result<u64, DbError> {
@@ -334,5 +338,9 @@ impl Transaction for Open<'_> {
 
     fn for_update(&self) -> &'static str {
         "FOR UPDATE"
+    }
+
+    fn commit_actions(&mut self) -> Option<&mut Vec<CommitAction>> {
+        Some(&mut self.actions)
     }
 }

@@ -9,23 +9,25 @@ tokio::task_local! {
 
 /// The number of transactions that a future has under way. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct UnderWay(Arc<AtomicUsize>);
+pub struct UnderWay(Arc<AtomicUsize>);
 
 /// A transaction, which counts until this is dropped.
-pub(super) struct Counted(UnderWay);
+pub(crate) struct Counted(UnderWay);
 
 impl UnderWay {
     /// Runs `poll`, and counts the transactions that it begins.
-    pub(crate) fn count<T>(&self, poll: impl FnOnce() -> T) -> T {
+    pub fn count<T>(&self, poll: impl FnOnce() -> T) -> T {
         CURRENT.sync_scope(self.clone(), poll)
     }
 
-    pub(crate) fn any(&self) -> bool {
+    /// Whether a transaction is under way.
+    #[must_use]
+    pub fn any(&self) -> bool {
         self.0.load(Ordering::Relaxed) > 0
     }
 
     /// Counts a transaction. `None` outside of [`count`](Self::count).
-    pub(super) fn begin() -> Option<Counted> {
+    pub(crate) fn begin() -> Option<Counted> {
         let current = CURRENT.try_with(Self::clone).ok()?;
         current.0.fetch_add(1, Ordering::Relaxed);
         Some(Counted(current))

@@ -1,0 +1,14 @@
+//! What services with a database and a job queue have in common.
+//!
+//! [`Runtime`] opens the database, runs the worker and the [`Retention`] loop, serves the API with the backup routes, and stops
+//! them in order. Handlers run their transactions through [`Store`].
+
+mod location;
+mod retention;
+mod runtime;
+mod store;
+
+pub use location::Location;
+pub use retention::{Retention, SizeLimit};
+pub use runtime::{OPTIONAL, Runtime, Settings};
+pub use store::Store;

@@ -1,0 +1,68 @@
+//! What a worker needs from a service.
+
+use std::pin::Pin;
+
+use db::Transaction;
+
+use crate::job::Job;
+use crate::settle::{Outcome, SettleError, Settled, settle};
+
+/// What a service does with its jobs, given their kind and body as text. [`TaskHandler`](crate::TaskHandler) gets an enum instead.
+pub trait Handler: Send + Sync + 'static {
+    /// The result of one attempt.
+    type Result: Send + Sync + 'static;
+
+    /// Does the job. It may be cut off at any point, and tried again.
+    fn attempt<'a>(&'a self, job: &'a Job) -> Pin<Box<dyn Future<Output = Self::Result> + Send + 'a>>;
+
+    /// Records the result and settles the job with [`settle`]. Without a result the job has expired.
+    ///
+    /// # Errors
+    /// Those of [`settle`] and of the database.
+    fn record(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &Job,
+        result: Option<&Self::Result>,
+        now: i64,
+    ) -> Result<Settled, SettleError>;
+
+    /// Like [`record`](Self::record), for handlers that store follow-up jobs.
+    ///
+    /// # Errors
+    /// As for [`record`](Self::record).
+    fn record_with_next(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &Job,
+        result: Option<&Self::Result>,
+        now: i64,
+    ) -> Result<(Settled, Next), SettleError> {
+        self.record(tx, job, result, now)
+            .map(|settled| (settled, Next::default()))
+    }
+
+    /// Ends a job that keeps crashing the process or panicking, or whose result cannot be recorded. Its effect may have happened.
+    ///
+    /// An implementation settles the job and stores `reason` where users see it. It does as little as possible, because the
+    /// job's data may be the cause. If it fails too, only the job's own row is marked as dead.
+    ///
+    /// # Errors
+    /// As for [`record`](Self::record).
+    fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+        let error = reason.to_owned();
+        settle(tx, job, &Outcome::Dead { error }, now)
+    }
+
+    /// Called once after the result of a run was committed.
+    fn recorded(&self, _job: &Job) {}
+}
+
+/// The jobs that were stored together with a result.
+#[derive(Debug, Clone, Default)]
+pub struct Next {
+    /// The id of one such job that is due. The worker runs it at once, without another transaction to claim it.
+    pub id: Option<String>,
+    /// Whether there are others.
+    pub has_others: bool,
+}
