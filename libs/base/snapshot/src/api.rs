@@ -8,14 +8,14 @@ use access::Access;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
+use db::{DbError, Transaction};
+use error::Error;
 use futures_util::stream::{self, Stream, StreamExt as _};
-use jobs::{DbError, Transaction};
-use requests::{Refusal, with_own_errors};
 use schemars::JsonSchema;
 use serde::Serialize;
 use service::auth::Right;
 use service::http::route::{get, post};
-use service::http::{ApiError, Json, Routes, Server, Table, health, serve_router};
+use service::http::{ApiError, Json, Routes, Server, Table, health, serve_router, with_coded_errors};
 use service::metrics::Metrics;
 use service::{Shutdown, Tasks};
 use tokio::net::TcpListener;
@@ -108,13 +108,13 @@ pub(crate) async fn serve_restore(snapshots: Snapshots, listener: TcpListener, a
         .delete(REST, Right::Public, reject);
     let metrics = Metrics::new(snapshots.service.name());
     let router = Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(routes);
-    serve_router(listener, with_own_errors(router), access.limits(), shutdown).await;
+    serve_router(listener, with_coded_errors(router), access.limits(), shutdown).await;
     tasks.stop().await;
 }
 
 async fn status(State(snapshots): State<Snapshots>) -> Result<Json<Status>, ApiError> {
     let (schema, accepts_restore) = (snapshots.schema, snapshots.accepts_restore);
-    let status = snapshots.db.read::<_, Refusal>(move |tx| {
+    let status = snapshots.db.read::<_, Error>(move |tx| {
         Ok(Status {
             version: schema.newest_version(),
             accepts_restore,
@@ -129,11 +129,11 @@ async fn status(State(snapshots): State<Snapshots>) -> Result<Json<Status>, ApiE
 async fn hold(State(snapshots): State<Snapshots>, Json(request): Json<HoldRequest>) -> Result<Response, ApiError> {
     if !(1..=HOLD_MAX_SEC).contains(&request.timeout_sec) {
         let issue = format!("it is {}; expected 1 to {HOLD_MAX_SEC}", request.timeout_sec);
-        return Err(Refusal::invalid("timeout_sec", issue).into());
+        return Err(Error::invalid("timeout_sec", issue).into());
     }
     let timeout = Duration::from_secs(request.timeout_sec);
     let deadline = Instant::now() + timeout;
-    let hold = snapshots.db.hold_results(timeout).await.map_err(Refusal::from)?;
+    let hold = snapshots.db.hold_results(timeout).await.map_err(Error::from)?;
     Ok(streamed(stream::unfold(hold, move |hold| async move {
         sleep(CONFIRM_EVERY).await;
         (Instant::now() < deadline && hold.is_held()).then(|| (b"\n".to_vec(), hold))
@@ -176,7 +176,7 @@ fn streamed(lines: impl Stream<Item = Vec<u8>> + Send + 'static) -> Response {
 }
 
 async fn begin(State(snapshots): State<Snapshots>, Json(begin): Json<Begin>) -> Result<Json<Status>, ApiError> {
-    if is_in_use(&snapshots).await.map_err(Refusal::from)? {
+    if is_in_use(&snapshots).await.map_err(Error::from)? {
         return Err(ApiError::conflict(format!(
             "another {} works on this database; stop it, or start it with FOR_RESTORE=1 too",
             snapshots.service

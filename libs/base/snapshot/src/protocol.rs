@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use jobs::db::{Column, Value};
+use db::{Column, Value};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
