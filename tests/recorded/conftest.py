@@ -116,6 +116,6 @@ def difference(file: Path, actual: str, test: str) -> str:
     kept = ROOT / "target" / "test-logs" / "recorded" / f"{file.parent.name}-{test}.txt"
     kept.parent.mkdir(parents=True, exist_ok=True)
     kept.write_text(actual)
-    names = (str(path.relative_to(ROOT)) for path in (file, kept))
-    diff = difflib.unified_diff(expected.splitlines(), actual.splitlines(), *names, n=2, lineterm="")
+    old, new = (str(path.relative_to(ROOT)) for path in (file, kept))
+    diff = difflib.unified_diff(expected.splitlines(), actual.splitlines(), old, new, n=2, lineterm="")
     return "\n".join(list(diff)[:DIFF_LINES_MAX])

@@ -28,7 +28,7 @@ def submission(*names: str, payload: Any = 1, **options: Any) -> Row:
 
 def hashed_form(body: Row, tenant: str | None = None) -> Row:
     """A submission as it is hashed for its idempotency key."""
-    unset = {"name": None, "protocol": None, "endpoint": None, "method": None, "headers": {}}
+    unset: Row = {"name": None, "protocol": None, "endpoint": None, "method": None, "headers": {}}
     return {
         "tenant_id": body.get("tenant_id", tenant),
         "data_type": body["data_type"],

@@ -146,7 +146,8 @@ class Scenario:
     def malformed(self, method: str, path: str, body: Row, *opaque: str) -> None:
         """Tries a body with each field missing, null, of another type, and with an unknown field in each object."""
         self.variants(method, path, body, *damages(body, "", opaque))
-        for wrong in ([], "text", None):
+        bodies: list[Any] = [[], "text", None]
+        for wrong in bodies:
             self.attempt(f"the body {compact(wrong) if wrong is not None else 'is missing'}", method, path, wrong)
 
     def tables(self) -> dict[str, list[Row]]:

@@ -68,7 +68,7 @@ def test_destinations(s: Scenario) -> None:
 
 
 def test_protocols(s: Scenario) -> None:
-    configurations = {
+    configurations: dict[str, Row] = {
         "SLACK": {"endpoint": s.url("/slack"), "headers": {"User-Agent": "mine"}},
         "EMAIL": {"endpoint": "ops@shop.example", "method": "PUT", "region": "unused"},
         "S3": {"endpoint": s.url("/bucket/a%20folder"), "region": "eu-south-1", "access_key": "AK", "secret_key": "SK"},

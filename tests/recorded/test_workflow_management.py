@@ -4,7 +4,7 @@ import pytest
 from common import await_checks, record_document, record_metrics, record_protocol_errors
 from jsontext import AWKWARD, Raw
 from peers import Reply
-from scenario import Scenario
+from scenario import Row, Scenario
 
 DEFINITIONS = "/workflow-definitions"
 CALL = {"id": "a", "service": "shop", "action": "a"}
@@ -23,7 +23,7 @@ def test_definitions(s: Scenario) -> None:
     s.get(f"{DEFINITIONS}/nothing")
 
     s.note("starts by name")
-    named = {"workflow_definition_id": "ship", "input": AWKWARD}
+    named: Row = {"workflow_definition_id": "ship", "input": AWKWARD}
     s.post("/workflows", named, {"idempotency-key": "k"})
     s.sent()
     s.post("/workflows", named, {"idempotency-key": "k"})

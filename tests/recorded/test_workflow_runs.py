@@ -86,12 +86,13 @@ def test_failures(s: Scenario) -> None:
     s.get(f"{path}/status")
     s.stored("workflows")
 
-    for step, fields in [
+    failing: list[tuple[Row, Row]] = [
         (call("check", expect="result.ok == false"), {}),
         (call("compute", parameters="${input.a + 'text'}"), {"input": {"a": 1}}),
         ({"id": "long", "type": "wait", "for": "1h"}, {"timeout": "50ms"}),
         ({"id": "never", "type": "event_wait", "event": "never", "timeout": "50ms"}, {}),
-    ]:
+    ]
+    for step, fields in failing:
         path = start(s, step, **fields)
         s.settle()
         s.get(path)
@@ -184,12 +185,13 @@ def test_people(s: Scenario) -> None:
 def test_callbacks(s: Scenario) -> None:
     s.put("/services/workflow", {"url": f"http://{s.address}/api/v1"})
     secret = s.tables()["secrets"][0]["value"].encode()
-    for outcome in [
+    outcomes: list[Row] = [
         {"status": "completed", "result": AWKWARD, "error": "unused"},
         {"status": "failed", "error": "out of stock", "result": 1},
         {"status": "failed"},
         {"status": "completed"},
-    ]:
+    ]
+    for outcome in outcomes:
         s.url("/shop/print", Reply(202, ""))
         path = start(s, call("print", callback=True, timeout="1h"))
         name = f"{path.rpartition('/')[2]}.print.1"
@@ -197,7 +199,7 @@ def test_callbacks(s: Scenario) -> None:
         s.transcript.name(token, "token")
         s.sent()
         callback = f"/workflows/callbacks/{name}/{token}"
-        if "unused" in outcome.values():
+        if outcome is outcomes[0]:
             s.stored("jobs", "workflows")
         s.post(callback, outcome)
         s.get(path)
