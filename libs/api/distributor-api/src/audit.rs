@@ -1,0 +1,72 @@
+//! The audit log: what was changed, and when.
+
+use clock::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::destination::DestinationStatus;
+use crate::schema::Date;
+use crate::values::{LIMIT_DEFAULT, LIMIT_MAX};
+
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+pub struct AuditQuery {
+    #[schemars(with = "Option<Date>")]
+    pub from_date: Option<String>,
+    #[schemars(with = "Option<Date>")]
+    pub to_date: Option<String>,
+    #[schemars(range(min = 1, max = LIMIT_MAX), extend("default" = LIMIT_DEFAULT))]
+    pub limit: Option<i64>,
+    #[schemars(range(min = 0))]
+    pub offset: Option<i64>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct AuditLog {
+    pub entries: Vec<AuditEntry>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct AuditEntry {
+    pub at: Timestamp,
+    pub action: AuditAction,
+    pub resource_type: ResourceType,
+    pub resource_id: String,
+    pub details: AuditDetails,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AuditAction {
+    Submit,
+    Cancel,
+    Replay,
+    Register,
+    Update,
+    RotateSecret,
+    Subscribe,
+    Add,
+    Erase,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ResourceType {
+    Distribution,
+    Destination,
+    Subscription,
+    Rule,
+    Person,
+}
+
+/// Its fields depend on the action.
+// Stored as JSON, with the keys in alphabetical order.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum AuditDetails {
+    Submission { data_type: String, destinations: usize },
+    Destination { name: String, status: DestinationStatus },
+    Subscription { subscription_id: String },
+    Replay { replayed: u64 },
+    Erasure { distributions: usize },
+    Empty {},
+}

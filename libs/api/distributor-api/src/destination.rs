@@ -1,0 +1,247 @@
+//! Destinations: registered receivers.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use api_common::object::object_or_null;
+use api_common::{Pagination, TenantId, named_enum};
+use clock::Timestamp;
+use schemars::{JsonSchema, Schema};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+use crate::schema::{Date, FieldMapping, Headers, Lines, Method, Name, Url};
+use crate::values::{Creator, DestinationId, DistributionId, TEXT_MAX};
+
+/// The range of a health check's `interval_seconds`.
+pub const INTERVAL_SEC: RangeInclusive<u32> = 10..=86_400;
+/// The range of a health check's `timeout_seconds`.
+pub const TIMEOUT_SEC: RangeInclusive<u32> = 1..=60;
+
+named_enum! {
+    /// How a receiver is reached.
+    #[derive(Default)]
+    pub enum Protocol {
+        /// A signed request over HTTP.
+        #[default]
+        Rest = "REST",
+        /// An incoming webhook of Slack, which gets a text.
+        Slack = "SLACK",
+        /// A text by e-mail.
+        Email = "EMAIL",
+        /// A message on the operator's RabbitMQ.
+        Amqp = "AMQP",
+        /// An object in a bucket.
+        S3 = "S3",
+        /// A file on a server.
+        Sftp = "SFTP",
+    }
+}
+
+/// Whether and how a destination is used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum DestinationStatus {
+    /// It receives deliveries.
+    Active,
+    /// Its deliveries fail at once.
+    Inactive,
+    /// Its deliveries wait.
+    Maintenance,
+    /// It receives what was submitted before, and nothing new.
+    Deprecated,
+}
+
+/// The result of the last health check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum HealthStatus {
+    Healthy,
+    Unhealthy,
+    Unknown,
+}
+
+/// A destination to register.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = require_basics)]
+pub struct NewDestination(#[schemars(schema_with = "DestinationChange::json_schema")] pub DestinationChange);
+
+/// Marks the fields that a registration needs. They are optional in the type, so that the server can name a missing one.
+fn require_basics(schema: &mut Schema) {
+    fn require(object: &mut Value, fields: &[&str]) {
+        object["required"] = fields.into();
+        for field in fields {
+            let field = &mut object["properties"][field];
+            if let Some(not_null) = field.pointer("/anyOf/0").cloned() {
+                *field = not_null;
+            } else if let Some(not_null) = field.pointer("/type/0").cloned() {
+                field["type"] = not_null;
+            }
+        }
+    }
+    let mut destination = Value::from(std::mem::take(schema));
+    require(&mut destination, &["name", "protocol", "configuration"]);
+    require(&mut destination["properties"]["configuration"], &["endpoint"]);
+    *schema = destination.try_into().expect("it is still an object");
+}
+
+/// The fields to change. Those that are missing or null stay as they are.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct DestinationChange {
+    #[schemars(with = "Option<Name>")]
+    pub name: Option<String>,
+    #[schemars(length(max = TEXT_MAX), pattern(r"^[^\u0000]*$"))]
+    pub description: Option<String>,
+    pub protocol: Option<Protocol>,
+    #[serde(default, deserialize_with = "object_or_null")]
+    pub configuration: Option<ConfigurationChange>,
+    #[serde(default, deserialize_with = "object_or_null")]
+    pub transform_config: Option<TransformConfig>,
+    /// `null` ends the checks.
+    #[serde(default, deserialize_with = "keep_null", skip_serializing_if = "Option::is_none")]
+    pub health_check: Option<Option<HealthCheck>>,
+    #[schemars(with = "Option<Lines>")]
+    pub tags: Option<Vec<String>>,
+    /// A destination starts as `active`.
+    pub status: Option<DestinationStatus>,
+    pub creator: Option<Creator>,
+}
+
+/// Tells `null` from a missing field.
+fn keep_null<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Option<HealthCheck>>, D::Error> {
+    object_or_null(field).map(Some)
+}
+
+/// Where and how to send.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct ConfigurationChange {
+    #[schemars(with = "Option<Url>")]
+    pub endpoint: Option<String>,
+    #[schemars(with = "Option<Method>")]
+    pub method: Option<String>,
+    #[schemars(with = "Option<Headers>")]
+    pub headers: Option<BTreeMap<String, String>>,
+    /// The events that it receives; `*` stands for any text.
+    #[schemars(with = "Option<Lines>", example = ["delivery_*"])]
+    pub events: Option<Vec<String>>,
+    /// For S3. The default is `us-east-1`.
+    pub region: Option<String>,
+    /// For S3.
+    pub access_key: Option<String>,
+    /// For S3.
+    pub secret_key: Option<String>,
+    /// For SFTP: the server's public key, as OpenSSH writes it.
+    pub host_key: Option<String>,
+    /// For SFTP.
+    pub password: Option<String>,
+    /// For SFTP, instead of a password, in OpenSSH's format.
+    pub private_key: Option<String>,
+}
+
+/// Renames fields in the body that the receiver gets.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct TransformConfig {
+    #[serde(default)]
+    #[schemars(with = "FieldMapping")]
+    pub field_mapping: BTreeMap<String, String>,
+}
+
+/// Polls a URL. Any 2xx response means that the receiver is healthy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HealthCheck {
+    #[schemars(with = "Url")]
+    pub endpoint: String,
+    #[serde(default = "default_interval_sec")]
+    #[schemars(range(min = *INTERVAL_SEC.start(), max = *INTERVAL_SEC.end()))]
+    pub interval_seconds: u32,
+    #[serde(default = "default_timeout_sec")]
+    #[schemars(range(min = *TIMEOUT_SEC.start(), max = *TIMEOUT_SEC.end()))]
+    pub timeout_seconds: u32,
+}
+
+fn default_interval_sec() -> u32 {
+    60
+}
+
+fn default_timeout_sec() -> u32 {
+    10
+}
+
+/// A destination, without its address and secrets.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Destination")]
+pub struct DestinationSummary {
+    pub destination_id: DestinationId,
+    pub name: String,
+    pub description: String,
+    pub protocol: Protocol,
+    pub status: DestinationStatus,
+    pub health_status: HealthStatus,
+    pub last_health_check: Option<Timestamp>,
+    pub last_used: Option<Timestamp>,
+    /// Deliveries that arrived.
+    pub usage_count: u64,
+    pub tags: Vec<String>,
+    /// Missing in the responses of releases that do not record creators.
+    #[serde(default)]
+    pub creator: Creator,
+}
+
+/// The only response that contains the secret.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DestinationWithSecret {
+    pub destination_id: DestinationId,
+    pub name: String,
+    pub status: DestinationStatus,
+    pub registered_at: Timestamp,
+    pub last_health_check: Option<Timestamp>,
+    pub health_status: HealthStatus,
+    /// Signs the webhooks.
+    #[schemars(pattern("^whsec_"))]
+    pub secret: String,
+}
+
+#[derive(Debug, Clone, Copy, Deserialize, JsonSchema)]
+pub struct DestinationQuery {
+    pub status: Option<DestinationStatus>,
+    pub protocol: Option<Protocol>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Destinations")]
+pub struct DestinationList {
+    pub destinations: Vec<DestinationSummary>,
+    pub pagination: Pagination,
+}
+
+/// The period in which the deliveries failed.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct ReplayPeriod {
+    #[schemars(with = "Date")]
+    pub from: String,
+    #[schemars(with = "Option<Date>")]
+    pub to: Option<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct AcceptedTest {
+    pub distribution_id: DistributionId,
+    pub tracking_url: String,
+}
+
+/// What a release stored that did not record creators, so that an operator can assign it.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct WithoutCreator {
+    pub destinations: Vec<Unassigned>,
+    pub subscriptions: Vec<Unassigned>,
+    pub rules: Vec<Unassigned>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Unassigned {
+    pub tenant: TenantId,
+    /// What the API identifies it by.
+    pub id: String,
+    pub name: String,
+}

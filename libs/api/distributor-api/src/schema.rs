@@ -1,0 +1,70 @@
+//! Limits that several fields share, for `#[schemars(with = …)]`.
+
+#![expect(dead_code, reason = "these types are only described, never built")]
+
+use std::collections::BTreeMap;
+
+use api_common::checks::{ITEMS_MAX, NAME_MAX};
+use schemars::JsonSchema;
+
+use crate::values::TEXT_MAX;
+
+#[derive(JsonSchema)]
+#[schemars(inline, example = &"my-shop")]
+pub(crate) struct Name(#[schemars(length(max = NAME_MAX), pattern("^[A-Za-z0-9_-]+$"))] String);
+
+/// One line of text.
+#[derive(JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Line<const MAX: usize>(
+    #[schemars(length(min = 1, max = MAX), pattern(r"^[^\u0000-\u001f\u007f-\u009f]+$"))] String,
+);
+
+#[derive(JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Lines(#[schemars(length(max = ITEMS_MAX))] Vec<Line<NAME_MAX>>);
+
+/// `http` and internal addresses work only where the settings allow them.
+#[derive(JsonSchema)]
+#[schemars(inline, example = &"https://shop.example/hook")]
+pub(crate) struct Url(
+    #[schemars(length(max = TEXT_MAX), pattern("^https?://[^/]+"))]
+    String,
+);
+
+/// The default is POST.
+#[derive(JsonSchema)]
+#[schemars(inline, rename_all = "UPPERCASE")]
+pub(crate) enum Method {
+    Post,
+    Put,
+    Patch,
+}
+
+/// Your own headers. Those that describe the message, such as `Content-Type`, cannot be set.
+#[derive(JsonSchema)]
+#[schemars(inline, extend("maxProperties" = ITEMS_MAX, "propertyNames" = {"pattern": "^[A-Za-z0-9_-]+$"}))]
+pub(crate) struct Headers(BTreeMap<String, HeaderValue>);
+
+#[derive(JsonSchema)]
+#[schemars(inline)]
+struct HeaderValue(#[schemars(pattern(r"^[^\u0000-\u0008\u000a-\u001f\u007f]*$"))] String);
+
+/// From a path in the message, such as `data.total`, to the path that the value gets instead.
+#[derive(JsonSchema)]
+#[schemars(inline, extend("maxProperties" = ITEMS_MAX / 2))]
+#[schemars(extend("propertyNames" = Line::<NAME_MAX>::json_schema(generator)))]
+pub(crate) struct FieldMapping(BTreeMap<String, Line<NAME_MAX>>);
+
+/// A day in UTC, or a time with its zone. A day as the end of a period includes that day.
+#[derive(JsonSchema)]
+#[schemars(inline, example = &"2026-12-01", example = &"2026-12-01T09:30:00Z")]
+pub(crate) struct Date(#[schemars(pattern(DATE))] String);
+
+const DATE: &str =
+    "^[2-9][0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])(T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z)?$";
+
+/// An e-mail address, a URL, or the name of a registered destination.
+#[derive(JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Address(#[schemars(length(max = TEXT_MAX))] String);

@@ -1,0 +1,189 @@
+//! Subscriptions: who gets which reports, when, and over which channels.
+
+use std::collections::BTreeMap;
+
+use api_common::named_enum;
+use api_common::object::object;
+use clock::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::distribution::DeliveryStatus;
+use crate::rule::Filters;
+use crate::schema::{Address, Name};
+use crate::submission::Acceptance;
+use crate::values::{Creator, DeliveryId, DistributionId};
+
+/// When reports are sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum SubscriptionType {
+    /// Submissions, order events and alerts are sent immediately.
+    RealTime,
+    /// Reports at the times of the schedule.
+    Scheduled,
+    /// Reports when somebody asks for them.
+    OnDemand,
+    /// Reports when an event meets the filters.
+    Triggered,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum SubscriptionStatus {
+    #[default]
+    Active,
+    Paused,
+}
+
+named_enum! {
+    pub enum ReportType {
+        /// How many orders there were, and how long they took.
+        Performance = "PERFORMANCE_REPORT",
+        /// Orders that failed, were cancelled or came late.
+        Risk = "RISK_REPORT",
+        /// The audit log.
+        Compliance = "COMPLIANCE_REPORT",
+        /// The objectives that are missed.
+        Alert = "ALERT_REPORT",
+        /// What happened to orders, step by step.
+        Collected = "SCHEDULED_REPORT",
+        /// What a program submits under this type.
+        Generated = "GENERATED_REPORT",
+    }
+}
+
+named_enum! {
+    /// How reports reach the subscriber.
+    pub enum Channel {
+        Email = "EMAIL",
+        ApiWebhook = "API_WEBHOOK",
+        SlackIntegration = "SLACK_INTEGRATION",
+        /// Its address names a registered destination, which has the server and the login.
+        Sftp = "SFTP",
+        /// The stream.
+        DashboardNotification = "DASHBOARD_NOTIFICATION",
+    }
+}
+
+/// What an e-mail carries in addition to plain text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Format {
+    /// Plain text only.
+    Text,
+    /// An HTML table.
+    Html,
+    /// A CSV attachment.
+    Csv,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("examples" = [{
+    "subscription_id": "daily", "subscriber_id": "ops", "report_types": ["PERFORMANCE_REPORT"],
+    "delivery_preferences": {
+        "channels": ["API_WEBHOOK"], "notification_settings": {"API_WEBHOOK": "https://shop.example/reports"},
+        "schedule": "0 7 * * *", "timezone": "Europe/Rome"
+    }
+}]))]
+pub struct Subscription {
+    /// A name of your choice. Subscribing with the same name again changes the subscription.
+    #[schemars(with = "Name")]
+    pub subscription_id: String,
+    #[schemars(with = "Name")]
+    pub subscriber_id: String,
+    /// The default is `SCHEDULED` if there is a `schedule`, otherwise `REAL_TIME`.
+    pub subscription_type: Option<SubscriptionType>,
+    #[schemars(length(min = 1))]
+    pub report_types: Vec<ReportType>,
+    #[serde(deserialize_with = "object")]
+    pub delivery_preferences: DeliveryPreferences,
+    #[serde(default, deserialize_with = "object")]
+    pub filters: Filters,
+    #[serde(default)]
+    pub status: SubscriptionStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creator: Option<Creator>,
+}
+
+impl Subscription {
+    /// `subscription_type`, or its default.
+    pub fn kind(&self) -> SubscriptionType {
+        self.subscription_type
+            .unwrap_or(match self.delivery_preferences.schedule {
+                Some(_) => SubscriptionType::Scheduled,
+                None => SubscriptionType::RealTime,
+            })
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.status == SubscriptionStatus::Paused
+    }
+
+    /// Whether its type reacts to events as they happen.
+    pub fn is_event_driven(&self) -> bool {
+        matches!(self.kind(), SubscriptionType::RealTime | SubscriptionType::Triggered)
+    }
+
+    pub fn has_channel(&self, channel: Channel) -> bool {
+        self.delivery_preferences.channels.contains(&channel)
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DeliveryPreferences {
+    #[schemars(length(min = 1))]
+    pub channels: Vec<Channel>,
+    /// Minute, hour, day, month and weekday, as in cron.
+    #[schemars(example = &"0 7 * * *")]
+    pub schedule: Option<String>,
+    #[serde(default = "utc")]
+    #[schemars(example = &"Europe/Rome")]
+    pub timezone: String,
+    #[serde(default)]
+    pub format_preferences: Vec<Format>,
+    /// The address of each channel except `DASHBOARD_NOTIFICATION`.
+    #[serde(default)]
+    #[schemars(with = "BTreeMap<Channel, Address>")]
+    pub notification_settings: BTreeMap<Channel, String>,
+}
+
+fn utc() -> String {
+    "UTC".to_owned()
+}
+
+/// Asks for a report now.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Demand")]
+pub struct ReportRequest {
+    #[schemars(with = "Name")]
+    pub subscription_id: String,
+    pub report_type: ReportType,
+    /// A month or a day in the subscription's time zone. The default is the last 24 hours.
+    #[schemars(example = &"2026-12", example = &"2026-12-01")]
+    pub report_period: Option<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct AcceptedReport {
+    /// The first of `delivery_ids`.
+    pub delivery_id: Option<DeliveryId>,
+    /// One for each channel except the stream.
+    pub delivery_ids: Vec<DeliveryId>,
+    pub report_id: DistributionId,
+    pub status: Acceptance,
+}
+
+/// A report on one channel.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct ReportDelivery {
+    pub delivery_id: DeliveryId,
+    pub subscription_id: String,
+    pub report_id: DistributionId,
+    /// The channel, or the name of the destination that is its address.
+    pub channel: String,
+    pub status: DeliveryStatus,
+    pub delivery_time: Option<Timestamp>,
+    pub retry_count: u64,
+    pub error_details: Option<String>,
+}
