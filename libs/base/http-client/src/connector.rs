@@ -1,64 +1,114 @@
 //! Makes the connections of hyper's pool.
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http::Uri;
 use hyper::rt::{Read, ReadBufCursor, Write};
+use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
 use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 use tls::{Stream, Tls};
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 use tower_service::Service;
 
-use crate::Options;
 use crate::error::NO_HANDSHAKE;
+use crate::policy::{Reach, Rules};
 use crate::watched::Watched;
+
+type Pending<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Connector {
-    tcp: HttpConnector,
-    tls: Tls,
-    timeout: Duration,
-    is_foreign: bool,
+    pub(crate) peers: Peers,
+    pub(crate) timeout: Duration,
+}
+
+/// Who has chosen the addresses.
+#[derive(Debug, Clone)]
+pub(crate) enum Peers {
+    /// The operator. Every address is allowed, and errors say which TLS settings to check.
+    Configured { tls: Tls, is_foreign: bool },
+    /// Users. The program's certificate is not presented, and errors do not mention it.
+    Restricted { rules: Arc<Rules>, tls: Arc<ClientConfig> },
 }
 
 impl Connector {
-    pub(crate) fn new(tls: Tls, options: &Options) -> Self {
-        let mut tcp = HttpConnector::new();
+    async fn connect(self, uri: Uri) -> io::Result<Socket> {
+        let (host, is_https) = (uri.host().unwrap_or_default(), uri.scheme_str() == Some("https"));
+        let stream = match &self.peers {
+            Peers::Configured { tls, is_foreign } => {
+                let socket = timeout(self.timeout, self.tcp(HttpConnector::new()).call(uri.clone())).await?;
+                let socket = socket.map_err(io::Error::other)?.into_inner();
+                let stream = match (is_https, is_foreign) {
+                    (true, _) => timeout(self.timeout, tls.connect(socket, host)).await,
+                    (false, true) => Ok(Ok(Stream::Plain(socket))),
+                    (false, false) => timeout(self.timeout, tls.connect_internal(socket, host)).await,
+                };
+                let stream = stream.unwrap_or_else(|late| Err(late.into()));
+                let stream = stream.map_err(|error| io::Error::other(format!("{NO_HANDSHAKE}: {error}")))?;
+                Watched::new(stream, true)
+            }
+            // The lookup and the handshake count against the timeout of the request.
+            Peers::Restricted { rules, tls } => {
+                // Checked for each connection, so that a redirect is checked too.
+                let (_, reach) = rules.target(&uri.to_string()).map_err(io::Error::other)?;
+                let mut tcp = self.tcp(HttpConnector::new_with_resolver(Resolver(Arc::clone(rules), reach)));
+                let socket = tcp.call(uri.clone()).await.map_err(io::Error::other)?.into_inner();
+                let stream = if is_https {
+                    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+                    let handshake =
+                        TlsConnector::from(Arc::clone(tls)).connect(name.map_err(io::Error::other)?, socket);
+                    Stream::Tls(Box::new(handshake.await?.into()))
+                } else {
+                    Stream::Plain(socket)
+                };
+                Watched::new(stream, false)
+            }
+        };
+        Ok(Socket(TokioIo::new(stream)))
+    }
+
+    fn tcp<R>(&self, mut tcp: HttpConnector<R>) -> HttpConnector<R> {
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
         // hyper divides this timeout among a name's addresses. It does not cover the DNS lookup.
-        tcp.set_connect_timeout(Some(options.connect_timeout));
-        Self {
-            tcp,
-            tls,
-            timeout: options.connect_timeout,
-            is_foreign: options.is_foreign,
-        }
+        tcp.set_connect_timeout(Some(self.timeout));
+        tcp
+    }
+}
+
+/// Resolves names to the addresses that the rules allow.
+#[derive(Clone)]
+struct Resolver(Arc<Rules>, Reach);
+
+impl Service<Name> for Resolver {
+    type Response = std::vec::IntoIter<SocketAddr>;
+    type Error = io::Error;
+    type Future = Pending<Self::Response>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 
-    async fn connect(mut self, uri: Uri) -> io::Result<Socket> {
-        let socket = timeout(self.timeout, self.tcp.call(uri.clone())).await?;
-        let socket = socket.map_err(io::Error::other)?.into_inner();
-        let host = uri.host().unwrap_or_default();
-        let stream = match uri.scheme_str() {
-            Some("https") => timeout(self.timeout, self.tls.connect(socket, host)).await,
-            _ if self.is_foreign => Ok(Ok(Stream::Plain(socket))),
-            _ => timeout(self.timeout, self.tls.connect_internal(socket, host)).await,
-        };
-        let stream = stream.unwrap_or_else(|late| Err(late.into()));
-        let stream = stream.map_err(|error| io::Error::other(format!("{NO_HANDSHAKE}: {error}")))?;
-        Ok(Socket(TokioIo::new(Watched::new(stream))))
+    fn call(&mut self, name: Name) -> Self::Future {
+        let Self(rules, reach) = self.clone();
+        // hyper fills in the port.
+        Box::pin(async move { Ok(rules.resolve(reach, name.as_str(), 0).await?.into_iter()) })
     }
 }
 
 impl Service<Uri> for Connector {
     type Response = Socket;
     type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Socket>> + Send>>;
+    type Future = Pending<Socket>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))

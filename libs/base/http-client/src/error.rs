@@ -1,11 +1,16 @@
 //! Why a request has no complete answer.
 
+use std::io;
+
 /// Why a request has no complete answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The URL, a header or the body cannot be used. Nothing was sent.
     #[error("no valid request: {0}")]
     Invalid(String),
+    /// The address policy does not allow the URL. Nothing was sent. Only [`crate::Client::with_policy`] has one.
+    #[error("{0}")]
+    Forbidden(String),
     /// There was no connection. Nothing was sent.
     #[error("{0}")]
     Connect(String),
@@ -21,10 +26,20 @@ pub(crate) const NO_HANDSHAKE: &str = "no TLS handshake";
 
 impl Error {
     /// Whether the server accepted the connection, but the TLS handshake failed.
+    ///
+    /// This is a prefix of the text and not a variant, because callers rely on [`Error::Connect`] for every failure to connect.
     #[must_use]
     pub fn is_handshake(&self) -> bool {
         matches!(self, Self::Connect(why) if why.starts_with(NO_HANDSHAKE))
     }
+}
+
+/// The `T` that an `io::Error` among the causes holds. That is how typed errors get through hyper.
+pub(crate) fn behind<'a, T: std::error::Error + 'static>(
+    error: &'a (dyn std::error::Error + 'static),
+) -> Option<&'a T> {
+    let mut causes = std::iter::successors(Some(error), |&error| error.source());
+    causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
 }
 
 /// An error and its causes in one line.

@@ -1,4 +1,5 @@
-//! The HTTP client with which our programs call each other: hyper's pool, with the program's key and certificate.
+//! The general HTTP client: hyper's pool, with the program's key and certificate ([`Client::new`]), or with an address policy for
+//! URLs that users choose ([`Client::with_policy`]).
 //!
 //! - A program with a certificate speaks TLS to `http://` addresses too. So no address changes when TLS is turned on, and none can be
 //!   forgotten.
@@ -10,10 +11,12 @@
 
 mod connector;
 mod error;
+mod policy;
 mod request;
 mod response;
 mod watched;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,13 +29,16 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 pub use tls::Tls;
 pub use url::Url;
 
-use crate::connector::Connector;
+use crate::connector::{Connector, Peers};
 pub use crate::error::{Error, with_causes};
+pub use crate::policy::Rules;
 pub use crate::request::Request;
 pub use crate::response::Response;
 
 /// Idle connections are closed after this time, so that those to a replaced server disappear.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The same for the servers of users. Many servers close idle connections after a minute.
+const RESTRICTED_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How a program proves who it is. The default proves nothing, which is enough for an open installation.
 #[derive(Debug, Clone, Default)]
@@ -99,6 +105,7 @@ impl Options {
 pub struct Client {
     pool: legacy::Client<Connector, Full<Bytes>>,
     authorization: Option<HeaderValue>,
+    policy: Option<Arc<Rules>>,
     options: Options,
 }
 
@@ -106,31 +113,44 @@ impl Client {
     /// Does not connect yet.
     #[must_use]
     pub fn new(credentials: &Credentials, options: Options) -> Self {
-        let pool = legacy::Client::builder(TokioExecutor::new())
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(options.max_idle_connections)
-            .build(Connector::new(credentials.tls.clone(), &options));
-        let authorization = credentials.authorization.clone().filter(|_| !options.is_foreign);
+        let peers = Peers::Configured {
+            tls: credentials.tls.clone(),
+            is_foreign: options.is_foreign,
+        };
         Self {
-            pool,
-            authorization,
-            options,
+            authorization: credentials.authorization.clone().filter(|_| !options.is_foreign),
+            ..Self::for_peers(peers, IDLE_TIMEOUT, options)
         }
     }
 
-    /// Begins a request.
-    pub fn request(&self, method: Method, url: impl AsRef<str>) -> Request<'_> {
-        Request::new(self, method, url.as_ref())
+    /// For URLs that users choose: it connects only to addresses that `rules` allow, and sends no key.
+    #[must_use]
+    pub fn with_policy(rules: Arc<Rules>, tls: rustls::ClientConfig, options: Options) -> Self {
+        let policy = Some(Arc::clone(&rules));
+        let peers = Peers::Restricted {
+            rules,
+            tls: Arc::new(tls),
+        };
+        Self {
+            policy,
+            ..Self::for_peers(peers, RESTRICTED_IDLE_TIMEOUT, options)
+        }
     }
 
-    /// Begins a `GET`.
-    pub fn get(&self, url: impl AsRef<str>) -> Request<'_> {
-        self.request(Method::GET, url)
-    }
-
-    /// Begins a `POST`.
-    pub fn post(&self, url: impl AsRef<str>) -> Request<'_> {
-        self.request(Method::POST, url)
+    fn for_peers(peers: Peers, idle_timeout: Duration, options: Options) -> Self {
+        let pool = legacy::Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(idle_timeout)
+            .pool_max_idle_per_host(options.max_idle_connections)
+            .build(Connector {
+                peers,
+                timeout: options.connect_timeout,
+            });
+        Self {
+            pool,
+            authorization: None,
+            policy: None,
+            options,
+        }
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use url::{Position, Url};
 
 use crate::Client;
-use crate::error::{Error, with_causes};
+use crate::error::{Error, behind, with_causes};
 use crate::response::Response;
 use crate::watched::TlsRejection;
 
@@ -35,9 +35,29 @@ pub struct Request<'a> {
     timeout: Duration,
 }
 
+impl Client {
+    /// Begins a request.
+    pub fn request(&self, method: Method, url: impl AsRef<str>) -> Request<'_> {
+        Request::new(self, method, url.as_ref())
+    }
+
+    /// Begins a `GET`.
+    pub fn get(&self, url: impl AsRef<str>) -> Request<'_> {
+        self.request(Method::GET, url)
+    }
+
+    /// Begins a `POST`.
+    pub fn post(&self, url: impl AsRef<str>) -> Request<'_> {
+        self.request(Method::POST, url)
+    }
+}
+
 impl<'a> Request<'a> {
-    pub(crate) fn new(client: &'a Client, method: Method, url: &str) -> Self {
-        let url = Url::parse(url).map_err(invalid);
+    fn new(client: &'a Client, method: Method, url: &str) -> Self {
+        let url = match &client.policy {
+            Some(rules) => rules.target(url).map(|(url, _)| url),
+            None => Url::parse(url).map_err(invalid),
+        };
         let authorization = url
             .as_ref()
             .ok()
@@ -100,10 +120,16 @@ impl<'a> Request<'a> {
             let timeout = self.timeout.min(TIMEOUT_MAX);
             let deadline = Instant::now() + timeout;
             let silence = self.client.options.is_streaming.then_some(timeout);
+            let shows_causes = self.client.policy.is_none();
             let answer = timeout_at(deadline, self.exchange())
                 .await
                 .map_err(|_| Error::Timeout)??;
-            Ok(Response::new(answer, deadline, silence))
+            Ok(Response {
+                answer,
+                deadline,
+                silence,
+                shows_causes,
+            })
         })
     }
 
@@ -121,7 +147,9 @@ impl<'a> Request<'a> {
             *request.headers_mut() = self.headers.clone();
             let answer = self.client.pool.request(request).await.map_err(|error| {
                 let cause = with_causes(std::error::Error::source(&error).unwrap_or(&error));
-                if let Some(rejection) = TlsRejection::behind(&error) {
+                if let Some(forbidden) = behind::<Error>(&error) {
+                    forbidden.clone()
+                } else if let Some(rejection) = behind::<TlsRejection>(&error) {
                     Error::Connect(rejection.to_string())
                 } else if error.is_connect() {
                     Error::Connect(cause)

@@ -17,21 +17,15 @@ const BODY_MAX_BYTES: usize = 64 << 20;
 /// An answer whose head has arrived.
 #[derive(Debug)]
 pub struct Response {
-    answer: http::Response<Incoming>,
-    deadline: Instant,
+    pub(crate) answer: http::Response<Incoming>,
+    pub(crate) deadline: Instant,
     /// For streams: how far each piece moves the deadline.
-    silence: Option<Duration>,
+    pub(crate) silence: Option<Duration>,
+    /// Whether the error of a broken body lists its causes. Those are for operators, not for users.
+    pub(crate) shows_causes: bool,
 }
 
 impl Response {
-    pub(crate) fn new(answer: http::Response<Incoming>, deadline: Instant, silence: Option<Duration>) -> Self {
-        Self {
-            answer,
-            deadline,
-            silence,
-        }
-    }
-
     /// Its status.
     #[must_use]
     pub fn status(&self) -> StatusCode {
@@ -66,7 +60,14 @@ impl Response {
         if let Some(silence) = self.silence {
             self.deadline = Instant::now() + silence;
         }
-        let frame = frame.transpose().map_err(|error| Error::Broken(with_causes(&error)))?;
+        let text = |error: hyper::Error| {
+            if self.shows_causes {
+                with_causes(&error)
+            } else {
+                error.to_string()
+            }
+        };
+        let frame = frame.transpose().map_err(text).map_err(Error::Broken)?;
         // Any other frame holds trailers, which come last.
         Ok(frame.and_then(|frame| frame.into_data().ok()))
     }

@@ -3,7 +3,6 @@
 //! Both show only in the first bytes after the request was written: a TLS server responds to plain HTTP with an alert, and with
 //! TLS 1.3 it checks a client's certificate after the client's handshake has ended.
 
-use std::error::Error;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -25,26 +24,15 @@ pub(crate) enum TlsRejection {
     Certificate(io::Error),
 }
 
-impl TlsRejection {
-    /// The rejection among the causes of an error.
-    pub(crate) fn behind<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
-        let mut causes = std::iter::successors(Some(error), |&error| error.source());
-        causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
-    }
-}
-
 /// A stream whose first read fails with [`TlsRejection`] if that is what the server has sent.
 pub(crate) struct Watched {
     stream: Stream,
-    has_received: bool,
+    is_watching: bool,
 }
 
 impl Watched {
-    pub(crate) fn new(stream: Stream) -> Self {
-        Self {
-            stream,
-            has_received: false,
-        }
+    pub(crate) fn new(stream: Stream, is_watching: bool) -> Self {
+        Self { stream, is_watching }
     }
 }
 
@@ -52,7 +40,7 @@ impl AsyncRead for Watched {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let start = buf.filled().len();
         let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buf));
-        if std::mem::replace(&mut self.has_received, true) {
+        if !std::mem::take(&mut self.is_watching) {
             return Poll::Ready(read);
         }
         Poll::Ready(match read {

@@ -1,13 +1,13 @@
 //! The `Retry-After` header: a number of seconds, or a date.
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, UNIX_EPOCH};
 
 use http::HeaderMap;
 use http::header::{DATE, RETRY_AFTER};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
 
-use crate::Reply;
+use crate::client::Reply;
 
 impl Reply {
     /// How long the server asks to wait. A date in the past is zero. None if the header is missing or unreadable.
@@ -15,11 +15,11 @@ impl Reply {
     /// The caller limits the result, which can be any duration.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
-        parse(&self.headers, SystemTime::now())
+        parse(&self.headers, clock::since_epoch())
     }
 }
 
-fn parse(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
+fn parse(headers: &HeaderMap, now: Duration) -> Option<Duration> {
     let header = |name| Some(headers.get(name)?.to_str().ok()?.trim());
     let text = header(RETRY_AFTER)?;
     if text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
@@ -27,18 +27,17 @@ fn parse(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     }
     // The date is on the server's clock, which may differ from ours.
     let now = header(DATE).and_then(date).unwrap_or(now);
-    Some(date(text)?.duration_since(now).unwrap_or_default())
+    Some(date(text)?.saturating_sub(now))
 }
 
-/// Parses the three forms of HTTP, and the forms of RFC 2822 and RFC 3339 that servers send by mistake.
-fn date(text: &str) -> Option<SystemTime> {
+/// Parses the three forms of HTTP, and the forms of RFC 2822 and RFC 3339 that servers send by mistake, as Unix time.
+fn date(text: &str) -> Option<Duration> {
     if let Ok(date) = httpdate::parse_http_date(text) {
-        return Some(date);
+        return date.duration_since(UNIX_EPOCH).ok();
     }
     let parser = DateTimeParser::new().relaxed_weekday(true);
     let date = parser.parse_timestamp(text).or_else(|_| text.parse::<Timestamp>());
-    let since_epoch = Duration::try_from(date.ok()?.as_duration()).unwrap_or_default();
-    SystemTime::UNIX_EPOCH.checked_add(since_epoch)
+    Some(Duration::try_from(date.ok()?.as_duration()).unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -100,8 +100,18 @@ async fn failures_say_whether_the_request_may_have_arrived() {
     let client = client(&["127.0.0.0/8"]);
     let (unsent, unanswered) = (SendError::NoConnection, SendError::NoAnswer);
     for (scheme, response, error, text) in [
-        ("http", &b""[..], unanswered as fn(_) -> _, "connection closed before message completed"),
-        ("http", b"\x15\x03\x03\0\x02\x02\x32", unanswered, "invalid HTTP version parsed"),
+        (
+            "http",
+            &b""[..],
+            unanswered as fn(_) -> _,
+            "connection closed before message completed",
+        ),
+        (
+            "http",
+            b"\x15\x03\x03\0\x02\x02\x32",
+            unanswered,
+            "invalid HTTP version parsed",
+        ),
         (
             "http",
             b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf",
@@ -109,7 +119,12 @@ async fn failures_say_whether_the_request_may_have_arrived() {
             "the answer broke off: error reading a body from connection",
         ),
         ("https", b"", unsent, "tls handshake eof"),
-        ("https", b"\x15\x03\x03\0\x02\x02\x28", unsent, "received fatal alert: HandshakeFailure"),
+        (
+            "https",
+            b"\x15\x03\x03\0\x02\x02\x28",
+            unsent,
+            "received fatal alert: HandshakeFailure",
+        ),
     ] {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("{scheme}://{}/", listener.local_addr().unwrap());
@@ -126,9 +141,15 @@ async fn failures_say_whether_the_request_may_have_arrived() {
     deaf.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let url = format!("http://{}/", deaf.local_addr().unwrap());
     let text = send(&client, Method::GET, &url).await.unwrap_err().to_string();
-    assert!(text.starts_with("no connection: tcp connect error: Connection refused"), "{text}");
+    assert!(
+        text.starts_with("no connection: tcp connect error: Connection refused"),
+        "{text}"
+    );
     let too_long = send(&client, Method::GET, &(url + &"x".repeat(70_000))).await;
-    assert_eq!(too_long, Err(SendError::Unusable("no valid request: uri too long".to_owned())));
+    assert_eq!(
+        too_long,
+        Err(SendError::Unusable("no valid request: uri too long".to_owned()))
+    );
 }
 
 #[tokio::test]
@@ -137,6 +158,9 @@ async fn other_protocols_connect_under_the_same_rules() {
     for host in ["localhost", "127.0.0.1"] {
         client(&["127.0.0.0/8"]).connect(host, port).await.unwrap();
         let why = format!("{host} is an internal address; ALLOW_NETS and ALLOW_HOSTS make exceptions");
-        assert_eq!(client(&[]).connect(host, port).await.unwrap_err(), SendError::Unusable(why));
+        assert_eq!(
+            client(&[]).connect(host, port).await.unwrap_err(),
+            SendError::Unusable(why)
+        );
     }
 }

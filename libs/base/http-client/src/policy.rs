@@ -1,11 +1,19 @@
-//! Which addresses may be reached.
+//! The address policy, for URLs that users choose: they must not reach what only this machine or its network can reach.
+//!
+//! A name is resolved once, each address is checked, and the connection goes to a checked address. So a name that resolves
+//! differently the next time (DNS rebinding) gains nothing.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use tokio::sync::Semaphore;
 use url::{Host, Url};
 
-use crate::SendError;
+use crate::error::{Error, behind};
+
+/// Limits concurrent DNS lookups. Each takes a blocking thread, and other work needs those too.
+static LOOKUPS: Semaphore = Semaphore::const_new(64);
 
 /// Exceptions for the internal network.
 #[derive(Debug, Clone, Default)]
@@ -17,7 +25,7 @@ pub struct Rules {
 }
 
 /// The addresses that a connection may use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reach {
     /// `https`: public addresses and allowed networks.
     Secure,
@@ -67,9 +75,51 @@ impl Rules {
         }
     }
 
+    /// Checks a URL without connecting: its form, and its address if the host is an IP literal.
+    ///
+    /// # Errors
+    /// [`Error::Forbidden`]
+    pub fn check(&self, url: &str) -> Result<(), Error> {
+        self.target(url).map(drop)
+    }
+
+    /// The allowed addresses of a server, for a protocol that has its own encryption. The rules are those for `https`.
+    ///
+    /// # Errors
+    /// [`Error::Forbidden`], or [`Error::Connect`] if the lookup fails.
+    pub async fn addresses(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Error> {
+        let (url, reach) = self.target(&format!("https://{host}:{port}"))?;
+        match url.host() {
+            Some(Host::Ipv4(address)) => Ok(vec![(address, port).into()]),
+            Some(Host::Ipv6(address)) => Ok(vec![(address, port).into()]),
+            _ => (self.resolve(reach, host, port).await).map_err(|error| {
+                behind(&error)
+                    .cloned()
+                    .unwrap_or_else(|| Error::Connect(error.to_string()))
+            }),
+        }
+    }
+
+    /// Looks a name up, and keeps the allowed addresses. If there are none, the error holds an [`Error::Forbidden`].
+    pub(crate) async fn resolve(&self, reach: Reach, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        let permit = LOOKUPS.acquire().await.map_err(io::Error::other)?;
+        let server = (host.to_owned(), port);
+        let look_up = move || {
+            // The thread keeps the permit, because it goes on when the request is cancelled.
+            let _permit = permit;
+            server.to_socket_addrs()
+        };
+        let found = tokio::task::spawn_blocking(look_up).await??;
+        let allowed: Vec<_> = found.filter(|found| self.allow(reach, found.ip())).collect();
+        if allowed.is_empty() {
+            return Err(io::Error::other(forbidden(reach, host)));
+        }
+        Ok(allowed)
+    }
+
     /// Parses a URL and decides which addresses its connection may use.
-    pub(crate) fn target(&self, url: &str) -> Result<(Url, Reach), SendError> {
-        let unusable = |why: &str| SendError::Unusable(format!("{why}; expected https://HOST/PATH"));
+    pub(crate) fn target(&self, url: &str) -> Result<(Url, Reach), Error> {
+        let unusable = |why: &str| Error::Forbidden(format!("{why}; expected https://HOST/PATH"));
         let url = Url::parse(url).map_err(|error| unusable(&error.to_string()))?;
         let reach = match url.scheme() {
             "https" => Reach::Secure,
@@ -96,14 +146,14 @@ impl Rules {
             Host::Domain(_) => None,
         };
         match address {
-            Some(address) if !self.allow(reach, address) => Err(refused(reach, &address.to_string())),
-            None if reach == Reach::Plain && self.allow_nets.is_empty() => Err(refused(reach, &server)),
+            Some(address) if !self.allow(reach, address) => Err(forbidden(reach, &address.to_string())),
+            None if reach == Reach::Plain && self.allow_nets.is_empty() => Err(forbidden(reach, &server)),
             _ => Ok((url, reach)),
         }
     }
 
     /// Whether a connection may lead to this address.
-    pub(crate) fn allow(&self, reach: Reach, address: IpAddr) -> bool {
+    fn allow(&self, reach: Reach, address: IpAddr) -> bool {
         let address = embedded(address);
         let is_allowed = self.allow_nets.iter().any(|net| net.contains(&address));
         match reach {
@@ -114,8 +164,8 @@ impl Rules {
     }
 }
 
-pub(crate) fn refused(reach: Reach, address: &str) -> SendError {
-    SendError::Unusable(match reach {
+fn forbidden(reach: Reach, address: &str) -> Error {
+    Error::Forbidden(match reach {
         Reach::Plain => format!("{address}: plain http is only for networks in ALLOW_NETS; use https"),
         _ => format!("{address} is an internal address; ALLOW_NETS and ALLOW_HOSTS make exceptions"),
     })
