@@ -21,8 +21,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::Parser;
+use http_client::{Client, Credentials, Options};
 use kv_bench::cpu;
-use reqwest::Client;
 
 use crate::args::Args;
 use crate::metrics::Scrape;
@@ -73,7 +73,12 @@ async fn measure(args: Args) -> anyhow::Result<Report> {
         .prefix("fleet-bench-")
         .tempdir_in(&args.dir)
         .with_context(|| format!("--dir: cannot make a folder in {}", args.dir.display()))?;
-    let http = Client::builder().no_proxy().timeout(ANSWERED_WITHIN).build()?;
+    // No connection is closed for being one too many, so that the benchmark does not measure connecting.
+    let options = Options {
+        max_idle_connections: usize::MAX,
+        ..Options::new(ANSWERED_WITHIN, ANSWERED_WITHIN)
+    };
+    let http = Client::new(&Credentials::default(), options);
     say("starting the programs");
     let mut system = System::start(&args, folder.path(), &http).await?;
     let counts = Arc::new(Counts::default());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Context;
-use reqwest::Client;
+use http_client::Client;
 
 /// One read of a program's metrics: `name{labels}` and its value.
 #[derive(Debug, Clone, Default)]
@@ -12,9 +12,11 @@ pub(crate) struct Scrape(BTreeMap<String, f64>);
 impl Scrape {
     /// Reads the metrics of the program at `url`.
     pub(crate) async fn at(http: &Client, url: &str) -> anyhow::Result<Self> {
-        let answer = http.get(format!("{url}/metrics")).send().await?.error_for_status()?;
-        let text = answer.text().await.with_context(|| format!("{url}/metrics"))?;
-        Ok(Self::read(&text))
+        let url = format!("{url}/metrics");
+        let body = async { http.get(&url).send().await?.success()?.bytes().await };
+        Ok(Self::read(&String::from_utf8_lossy(
+            &body.await.with_context(|| url.clone())?,
+        )))
     }
 
     fn read(text: &str) -> Self {

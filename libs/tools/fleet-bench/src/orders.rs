@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use http_client::Client;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use reqwest::Client;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
@@ -35,9 +35,10 @@ pub(crate) async fn place(http: Client, url: String, rate: f64, seed: u64, count
             continue;
         }
         let order = order(&mut rng);
-        let (request, counts) = (http.post(&url).json(&order), Arc::clone(&counts));
+        let (http, url, counts) = (http.clone(), url.clone(), Arc::clone(&counts));
         counts.under_way.fetch_add(1, Ordering::Relaxed);
         tokio::spawn(async move {
+            let request = http.post(url).json(&order);
             let is_accepted = request.send().await.is_ok_and(|answer| answer.status() == 201);
             let count = if is_accepted { &counts.accepted } else { &counts.refused };
             count.fetch_add(1, Ordering::Relaxed);

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use anyhow::{Context, bail};
 use bus::testing::Broker;
+use http_client::Client;
 use kv_bench::process::{LOOK_EVERY, Process, START_WITHIN};
-use reqwest::Client;
 
 use crate::args::Args;
 use crate::metrics::Scrape;
