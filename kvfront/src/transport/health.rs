@@ -226,7 +226,8 @@ pub(crate) fn why_not_voting(standing: Standing) -> Option<&'static str> {
     }
 }
 
-/// How far our clock is ahead, in milliseconds, when a node's refusal is about that. `SkewError` says it in these words.
+/// How far our clock is ahead, in milliseconds, when a node's refusal is about that. The
+/// message between kvstore and kvfront has the number only in the text of `SkewError`.
 pub(super) fn clock_refusal_ms(detail: &str) -> Option<i64> {
     let (_, tail) = detail.split_once("the sender's clock is ")?;
     tail.split_once(" ms ahead")?.0.parse().ok()

@@ -211,10 +211,11 @@ impl Probes {
                     ),
                 ),
                 Answer::Ready => Finding::ok(*name, format!("port {port}: ready")),
-                Answer::NotReady(why) => self.ill(service, format!("port {port}: not ready: {why}")),
+                Answer::NotReady(why) => self.ill(service, format!("port {port}: not ready: {why}"), false),
                 Answer::Silent => self.ill(
                     service,
                     format!("port {port}: it takes connections and says nothing: it hangs or is paused"),
+                    false,
                 ),
                 Answer::Nobody => self.absent(service, *port, is_up),
             });
@@ -256,7 +257,7 @@ impl Probes {
             return if is_optional && self.has_other_machines() {
                 Finding::ok(service.name, "not on this machine")
             } else if is_up {
-                self.ill(service, format!("port {port}: nobody listens"))
+                self.ill(service, format!("port {port}: nobody listens"), true)
             } else {
                 Finding::ok(service.name, format!("port {port}: free"))
             };
@@ -266,7 +267,10 @@ impl Probes {
             .filter(|container| !is_well(&container.status))
             .collect();
         match sick.first() {
-            Some(container) => self.ill(service, format!("{}: {}", container.name, container.status)),
+            Some(container) => {
+                let found = format!("{}: {}", container.name, container.status);
+                self.ill(service, found, has_exited(&container.status))
+            }
             None => Finding::ok(
                 service.name,
                 containers
@@ -279,7 +283,7 @@ impl Probes {
 
     /// A finding for a service with a problem. If the cause is a service that it waits for, the advice is about that
     /// one.
-    fn ill(&self, service: &Service, found: String) -> Finding {
+    fn ill(&self, service: &Service, found: String, is_stopped: bool) -> Finding {
         let down: Vec<_> = service
             .needs
             .iter()
@@ -299,7 +303,7 @@ impl Probes {
                 format!("it waits for {}: mend that first", down.join(" and ")),
             );
         }
-        let start = if found.contains("nobody listens") || found.contains("Exited") {
+        let start = if is_stopped {
             format!("start it (`docker compose start {}`); ", service.name)
         } else {
             String::new()
@@ -409,6 +413,11 @@ impl Service {
 
 fn is_ours(service: &str) -> bool {
     service == "rabbitmq" || SECONDS.contains(&service) || SERVICES.iter().any(|known| known.name == service)
+}
+
+/// Whether Docker reports that a container has stopped. Like its health, that is read from the text of its status.
+fn has_exited(status: &str) -> bool {
+    status.contains("Exited")
 }
 
 /// Whether Docker reports that a container is healthy.
