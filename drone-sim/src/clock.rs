@@ -1,6 +1,6 @@
 //! The clocks, as a trait, so that tests can control the time.
 
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 /// A reading of both clocks.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -41,11 +41,9 @@ impl Default for SystemClock {
 
 impl Clock for SystemClock {
     fn now(&self) -> Now {
-        // A clock set before 1970 counts as 1970.
-        let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Now {
             steady_sec: self.started.elapsed().as_secs_f64(),
-            unix_sec: unix.as_secs_f64(),
+            unix_sec: service::clock::unix_sec(),
         }
     }
 }

@@ -35,7 +35,7 @@ async fn main() -> anyhow::Result<()> {
 /// Flies busy drones from origins to destinations for ever. Some others charge, retire or stay idle.
 async fn fly(kv: FakeKv, shutdown: Shutdown) {
     let zones = ZonesConfig::rome(2, 2).expect("two by two is a grid");
-    let mut now = std::time::UNIX_EPOCH.elapsed().map_or(0.0, |since| since.as_secs_f64());
+    let mut now = service::clock::unix_sec();
     let mut seed = 7_u32;
     let mut fleet: Vec<Drone> = (1..=DRONES).map(|number| Drone::new(number, &zones)).collect();
     for (index, drone) in fleet.iter_mut().enumerate().skip(9) {

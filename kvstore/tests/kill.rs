@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use register::membership::{NodeRequest, NodeStatus, Peer};
 use register::message::{NodeEnvelope, NodeEnvelopeReply};
@@ -136,9 +136,7 @@ async fn ask<T: DeserializeOwned>(running: &Running, path: &str, message: &impl 
 }
 
 fn now() -> HlcTime {
-    let since_epoch = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .expect("it is later than 1970");
+    let since_epoch = service::clock::since_epoch();
     HlcTime::from_unix_ms(since_epoch.as_millis().try_into().expect("but not by much"))
 }
 

@@ -1,7 +1,7 @@
 //! What the access log and the traces say about one request.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use service::secrets::Hidden;
 use trace::Span;
@@ -97,5 +97,6 @@ impl Entry {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AnswerEnd {
     pub(crate) took: Duration,
-    pub(crate) at: SystemTime,
+    /// Unix time.
+    pub(crate) at: Duration,
 }

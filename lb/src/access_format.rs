@@ -1,7 +1,7 @@
 //! The formats of an access log line. Paths are logged without their query, which may hold private data.
 
 use std::io::Write;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde_json::json;
 
@@ -42,7 +42,7 @@ fn text(out: &mut Vec<u8>, entry: &Entry, ended: AnswerEnd) -> std::io::Result<(
 
 fn json_line(out: &mut Vec<u8>, entry: &Entry, ended: AnswerEnd) -> std::io::Result<()> {
     let mut line = json!({
-        "time": since_epoch(ended.at).as_secs_f64(),
+        "time": ended.at.as_secs_f64(),
         "client": entry.client.to_canonical(),
         "method": cleaned(&entry.method),
         "path": cleaned(&entry.path),
@@ -120,24 +120,10 @@ fn cleaned(raw: &[u8]) -> String {
     out.into_iter().map(char::from).collect()
 }
 
-fn since_epoch(at: SystemTime) -> std::time::Duration {
-    at.duration_since(UNIX_EPOCH).unwrap_or_default()
-}
-
 /// `21/Nov/2025:05:59:25 +0000`
-fn timestamp(out: &mut Vec<u8>, at: SystemTime) -> std::io::Result<()> {
-    const MONTHS: [&str; 12] = [
-        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-    ];
-    let seconds = since_epoch(at).as_secs();
-    let (days, second) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = text::time::civil(days);
-    let month = usize::try_from(month - 1)
-        .ok()
-        .and_then(|month| MONTHS.get(month))
-        .unwrap_or(&"???");
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    write!(out, "{day:02}/{month}/{year}:{hour:02}:{minute:02}:{second:02} +0000")
+fn timestamp(out: &mut Vec<u8>, at: Duration) -> std::io::Result<()> {
+    let at = jiff::Timestamp::from_second(at.as_secs().cast_signed()).unwrap_or(jiff::Timestamp::MAX);
+    write!(out, "{}", at.strftime("%d/%b/%Y:%H:%M:%S +0000"))
 }
 
 #[cfg(test)]
@@ -166,7 +152,7 @@ mod tests {
         let mut out = Vec::new();
         let ended = AnswerEnd {
             took: Duration::from_micros(12_340),
-            at: UNIX_EPOCH + Duration::from_secs(1_763_704_765),
+            at: Duration::from_secs(1_763_704_765),
         };
         format(&mut out, kind, entry, ended);
         String::from_utf8(out).unwrap()

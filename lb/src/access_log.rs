@@ -7,7 +7,7 @@
 
 use std::io::{self, Write};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::counter::Counter;
 
@@ -74,8 +74,8 @@ impl AccessLog {
         }
         // The text format has no date, so it does not need the clock.
         let at = match self.format {
-            AccessFormat::Text | AccessFormat::Off => SystemTime::UNIX_EPOCH,
-            AccessFormat::Json | AccessFormat::Combined => SystemTime::now(),
+            AccessFormat::Text | AccessFormat::Off => Duration::ZERO,
+            AccessFormat::Json | AccessFormat::Combined => service::clock::since_epoch(),
         };
         let took = now.saturating_duration_since(entry.started);
         scratch.clear();

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Query, State};
@@ -68,7 +68,7 @@ impl Server {
 impl Inner {
     /// A record of a delivery that was assigned after 2 s and delivered after 10 s.
     fn record(&mut self, order: &Value) -> String {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        let now = service::clock::since_epoch();
         let number = self.made;
         self.made += 1;
         let ms = now.as_millis();

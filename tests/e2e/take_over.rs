@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -218,11 +218,6 @@ fn assigns(body: &Value) -> bool {
     writes(0, "drone:") && writes(1, "delivery:") && body["ops"][1]["new"]["status"] == "assigned"
 }
 
-fn now_unix_sec() -> f64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.expect("after 1970").as_secs_f64()
-}
-
 /// Runs a second dispatcher beside the first, and kills it so that it leaves `left` behind. Returns the time of the kill in Unix seconds.
 async fn kill_another(system: &System, customers: &mut Customers, left: LeftBehind) -> f64 {
     let mut trap = Trap::start(system.kv.front.addr.expect("a server has an address")).await;
@@ -247,7 +242,7 @@ async fn kill_another(system: &System, customers: &mut Customers, left: LeftBehi
         assert_eq!(record["status"], "pending", "it had not been assigned: {record}");
         customers.placed.push(id);
     }
-    let killed_at = now_unix_sec();
+    let killed_at = clock::unix_sec();
     tokio::task::block_in_place(|| victim.kill());
     killed_at
 }

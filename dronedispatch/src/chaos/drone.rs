@@ -4,7 +4,7 @@
 //! field is renewed while the pause lasts, and expires soon after this program has ended.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use kv_client::{Kv, KvError};
 use serde_json::{Map, Value};
@@ -25,7 +25,7 @@ pub async fn follow(switch: Arc<Switch>, kv: Kv, stop: Shutdown) {
     let mut written = Mode::Running;
     loop {
         let mode = *wanted.borrow_and_update();
-        let until = (mode == Mode::Paused).then(|| unix_sec() + FREEZE.as_secs_f64());
+        let until = (mode == Mode::Paused).then(|| service::clock::unix_sec() + FREEZE.as_secs_f64());
         let mut pause = RENEW_EVERY;
         if mode != written || until.is_some() {
             match freeze(&kv, &switch.name, until).await {
@@ -61,11 +61,6 @@ async fn freeze(kv: &Kv, drone: &str, until: Option<f64>) -> Result<bool, KvErro
     };
     let swap = kv.cas_version(&key, Some(&found.version), &record, None).await?;
     Ok(swap.is_done())
-}
-
-fn unix_sec() -> f64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0.0, |since| since.as_secs_f64())
 }
 
 #[cfg(test)]

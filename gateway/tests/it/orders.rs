@@ -419,10 +419,7 @@ async fn an_order_with_a_new_key_is_one_call() {
 #[tokio::test]
 async fn a_key_is_free_again_after_its_day() {
     let world = World::with_gateways(3).await;
-    let now = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .unwrap()
-        .as_secs_f64();
+    let now = service::clock::unix_sec();
     let entry = |hours: f64| json!({"id": "old", "body_hash": "another", "at": now - hours * 3_600.0});
     world.kv.set("idem:young", &entry(23.9));
     let (status, refused) = world.order_with_key("young", &an_order()).await;

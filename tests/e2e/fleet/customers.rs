@@ -10,8 +10,8 @@ use reqwest::{Client, Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use super::report;
 use super::watcher::Watcher;
-use super::{now_unix_sec, report};
 use crate::process::Patience;
 use crate::system::client;
 
@@ -139,7 +139,7 @@ impl PlannedOrder {
         }
         if rng.random_bool(0.25) {
             // Some times are in the past, some in the future.
-            order["deadline"] = json!(now_unix_sec() + rng.random_range(-60.0..600.0));
+            order["deadline"] = json!(clock::unix_sec() + rng.random_range(-60.0..600.0));
         }
         let is_inside = !rng.random_ratio(1, STRAYS);
         if !is_inside {

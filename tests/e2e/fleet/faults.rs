@@ -13,7 +13,7 @@ use rand::{RngExt, SeedableRng};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{now_unix_sec, report};
+use super::report;
 use crate::process::Process;
 
 /// Number of drones in the system.
@@ -204,7 +204,7 @@ impl FaultTask {
             // If the write fails, because the KV is down or the fleet changed the record, try the next drone.
             if let Ok(Some(found)) = kv.get::<Drone>(&keys::drone(&id)).await {
                 let mut drone = found.value;
-                drone.freeze_until = Some(now_unix_sec() + span_sec);
+                drone.freeze_until = Some(clock::unix_sec() + span_sec);
                 let swap = kv.cas_version(&found.key, Some(&found.version), &drone, None).await;
                 if swap.is_ok_and(|swap| swap.is_done()) {
                     count += 1;

@@ -25,7 +25,7 @@ mod watcher;
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bus::testing::Broker;
 use kv_client::Kv;
@@ -172,11 +172,6 @@ fn fates(orders: &[Order], watcher: &Watcher) -> BTreeMap<String, u32> {
 fn listed(counts: &BTreeMap<String, u32>) -> String {
     let counts: Vec<_> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
     counts.join(", ")
-}
-
-fn now_unix_sec() -> f64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.expect("after 1970").as_secs_f64()
 }
 
 /// A number from the environment.

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -141,9 +141,7 @@ fn made_for_sure(operation: &Operation, body: &Value) -> bool {
 
 /// A UUID of version 7, which consists of the time and random bits.
 fn request_name(rng: &mut StdRng) -> String {
-    let since_epoch = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .expect("a clock after 1970");
+    let since_epoch = clock::since_epoch();
     let ms = since_epoch.as_millis() & 0xffff_ffff_ffff;
     let random = rng.random::<u128>() & 0x0fff_3fff_ffff_ffff_ffff;
     let hex = format!("{:032x}", ms << 80 | 7 << 76 | 0b10 << 62 | random);

@@ -8,7 +8,7 @@ mod services;
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
@@ -168,10 +168,7 @@ fn clock_offset_ms(manifest: &Value) -> i64 {
 
 /// The clock offset that makes it shortly after this Unix time.
 fn offset_after_ms(time: Duration) -> i64 {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .expect("after 1970")
-        .as_millis();
+    let now = clock::since_epoch().as_millis();
     let ms = |time| i64::try_from(time).expect("a time of our days");
     ms(time.as_millis()) + LATER_MS - ms(now)
 }

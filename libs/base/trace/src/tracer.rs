@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::context::Context;
 use crate::ids::{SpanContext, SpanId, TraceId};
@@ -117,8 +116,7 @@ impl Tracer {
         reason = "time is the tracer's business, whatever clock that is"
     )]
     pub(crate) fn now_ns(&self) -> u64 {
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        u64::try_from(since_epoch.as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(clock::since_epoch().as_nanos()).unwrap_or(u64::MAX)
     }
 
     pub(crate) fn finish(&self, span: SpanData) {

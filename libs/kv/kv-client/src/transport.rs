@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use http_client::{Client, Credentials, Error, Method, Response, StatusCode, Url};
 use kv_api::{ErrorBody, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
@@ -164,8 +164,7 @@ impl Transport {
 
     /// A name for a new change, if changes are retried.
     pub(crate) fn new_name(&self) -> Option<RequestName> {
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now_ms = u64::try_from(since_epoch.as_millis()).unwrap_or_default();
+        let now_ms = u64::try_from(clock::since_epoch().as_millis()).unwrap_or_default();
         (self.options.write_retries > 0).then(|| RequestName::new(now_ms, rand::random()))
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use kv_api::{
     AcquireQuery, BatchOp, CasAnswer, CasBody, CasRequest, DEFAULT_LOCK_TTL_SEC, DEFAULT_SCAN_LIMIT, Item,
@@ -451,11 +451,10 @@ fn lock_ttl(ttl_sec: Option<f64>) -> Result<Duration, Reply> {
 }
 
 fn lock_answer(ok: bool, left: Duration, holder: Option<(Token, u64)>) -> LockAnswer {
-    let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let (token, fence) = holder.unzip();
     LockAnswer {
         ok,
-        expires_at: Some((unix + left).as_secs_f64()),
+        expires_at: Some((clock::since_epoch() + left).as_secs_f64()),
         expires_in_sec: Some(left.as_secs_f64()),
         token,
         fence,
