@@ -5,13 +5,16 @@ import contextlib
 import difflib
 import os
 import socket
-from collections.abc import Callable, Generator, Iterator
+import sqlite3
+from collections.abc import Generator, Iterator
 from pathlib import Path
+from typing import Any
 
+import psycopg
 import pytest
 from credentials import SECRET, VAULT_KEY
 from peers import HttpHandler, MailHandler, serving
-from processes import running, running_kv, running_postgres
+from processes import TIMEOUT_SEC, running, running_kv, running_postgres
 from scenario import Scenario
 from transcript import Transcript
 
@@ -47,13 +50,13 @@ def empty_kv(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterat
 
 
 @pytest.fixture(scope="session")
-def empty_database() -> Iterator[Callable[[], str]]:
+def postgres_url() -> Iterator[str]:
     installed = sorted(Path("/usr/lib/postgresql").glob("*/bin"))
     if not installed:
         assert "CI" not in os.environ, "PostgreSQL is not installed"
         pytest.skip("PostgreSQL is not installed")
-    with running_postgres(installed[-1]) as empty:
-        yield empty
+    with running_postgres(installed[-1]) as url:
+        yield url
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
@@ -65,18 +68,23 @@ def s(request: pytest.FixtureRequest, programs: Path, empty_kv: str, tmp_path: P
         unused = stack.enter_context(socket.socket())
         unused.bind(("127.0.0.1", 0))
         kv = stack.enter_context(running_kv(programs, tmp_path)) if marker("orders") else empty_kv
-        file = str(tmp_path / "service.db")
-        database = request.getfixturevalue("empty_database")() if request.param == "postgresql" else file
+        settings = {"DB_FILE": str(tmp_path / "service.db"), "KV_URL": f"http://{kv}"}
+        database: sqlite3.Connection | psycopg.Connection[Any]
+        if request.param == "sqlite":
+            database = sqlite3.connect(settings["DB_FILE"], TIMEOUT_SEC, isolation_level=None)
+        else:
+            settings["DATABASE_URL"] = request.getfixturevalue("postgres_url")
+            database = psycopg.connect(settings["DATABASE_URL"], autocommit=True)
+            # A database for each scenario would cost hundreds of files.
+            database.execute(f"DROP SCHEMA IF EXISTS {service} CASCADE; SET search_path = {service}")
+        stack.callback(database.close)
         scenario = Scenario(service, Transcript(), peer, mail, f"127.0.0.1:{unused.getsockname()[1]}", kv, database)
         (tmp_path / "key").write_bytes(base64.b64encode(VAULT_KEY))
-        settings = {"DB_FILE": file, "KV_URL": f"http://{kv}"}
         if service == "distributor":
             settings |= {"SECRETS_KEY_FILE": str(tmp_path / "key"), "STAFF_NETS": "127.0.0.0/8"}
             settings |= {"SMTP_URL": f"smtp://{mail.address}?tls=none"}
         else:
             settings |= {"SERVICES": "shop=http://{peer}/shop"}
-        if database != file:
-            settings["DATABASE_URL"] = database
         if marker("closed"):
             settings |= {"SECURE": "1", "SECRET": SECRET}
         for further in request.node.iter_markers("settings"):

@@ -14,6 +14,8 @@ from pathlib import Path
 from typing import TypeVar
 from urllib.parse import quote
 
+import psycopg
+
 TIMEOUT_SEC = 40
 POLL_SEC = 0.02
 
@@ -67,8 +69,8 @@ def running_kv(programs: Path, folder: Path) -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def running_postgres(programs: Path) -> Iterator[Callable[[], str]]:
-    """Runs a server on a Unix socket. Yields a function that empties its database and returns its URL."""
+def running_postgres(programs: Path) -> Iterator[str]:
+    """Runs a server on a Unix socket. Yields the URL of a database."""
     # PostgreSQL refuses to run as root.
     user = "postgres" if os.getuid() == 0 else None
     with tempfile.TemporaryDirectory() as folder:
@@ -80,19 +82,16 @@ def running_postgres(programs: Path) -> Iterator[Callable[[], str]]:
         settings = ["--listen_addresses=", "--fsync=off", "--deadlock_timeout=20ms"]
         postgres = [str(programs / "postgres"), "-k", folder, "-D", "data", *settings]
         server = subprocess.Popen(postgres, cwd=folder, user=user, stderr=subprocess.DEVNULL)
+        url = f"postgres://test@{quote(folder, safe='')}/postgres"
 
-        def execute(statement: str) -> bool:
-            psql = [str(programs / "psql"), "-X", "-U", "test", "-d", "postgres", "-h", folder, "-c", statement]
-            return subprocess.run(psql, capture_output=True, check=False).returncode == 0
-
-        def empty_database() -> str:
-            # A database for each scenario would cost hundreds of files.
-            assert execute("DROP SCHEMA IF EXISTS distributor, workflow CASCADE")
-            return f"postgres://test@{quote(folder, safe='')}/postgres"
+        def accepts_connections() -> bool:
+            with contextlib.suppress(psycopg.OperationalError), psycopg.connect(url):
+                return True
+            return False
 
         try:
-            wait_for("PostgreSQL is ready", lambda: execute("SELECT 1"))
-            yield empty_database
+            wait_for("PostgreSQL is ready", accepts_connections)
+            yield url
         finally:
             server.send_signal(signal.SIGQUIT)
             server.wait()

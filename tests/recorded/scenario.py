@@ -11,12 +11,12 @@ import http.client
 import json
 import re
 import sqlite3
-import subprocess
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+import psycopg
 from credentials import derived_key, sha256, signature, unsealed
 from jsontext import canonical, compact, readable
 from peers import Peer, Reply, Request
@@ -43,8 +43,7 @@ class Scenario:
     # An address that refuses connections.
     down: str
     kv: str
-    # A file, or the URL of a PostgreSQL database.
-    database: str
+    database: sqlite3.Connection | psycopg.Connection[Any]
     address: str = ""
     # The name and the tenant of the key that requests carry.
     key: tuple[str, str] | None = None
@@ -70,12 +69,7 @@ class Scenario:
     def execute(self, statement: str) -> None:
         """Changes the database, for states that the API cannot produce."""
         self.note(statement)
-        if self.database.startswith("postgres://"):
-            psql = ["psql", "-Xq", "-d", self.database, "-c", f"SET search_path = {self.service}; {statement}"]
-            subprocess.run(psql, check=True)
-        else:
-            with contextlib.closing(sqlite3.connect(self.database, TIMEOUT_SEC)) as connection:
-                connection.executescript(statement)
+        self.database.execute(statement)
 
     @contextlib.contextmanager
     def exchange(
@@ -167,14 +161,11 @@ class Scenario:
         """Waits until no job runs or is about to."""
 
         def is_idle() -> bool:
-            tables, soon = self.tables(), time.time() * 1000 + SOON_MS
-            paused = {lane["lane"] for lane in tables.get("lanes", []) if lane["paused_until"] > soon}
-            return not any(
-                job["state"] == "running"
-                or (job["state"] == "waiting" and job["expires_at"] < soon)
-                or (job["state"] == "waiting" and job["due_at"] < soon and job["lane"] not in paused)
-                for job in tables.get("jobs", [])
-            )
+            soon = int(time.time() * 1000) + SOON_MS
+            paused = f"SELECT lane FROM lanes WHERE paused_until > {soon}"
+            is_due = f"expires_at < {soon} OR (due_at < {soon} AND lane NOT IN ({paused}))"
+            busy = f"SELECT id FROM jobs WHERE state = 'running' OR (state = 'waiting' AND ({is_due}))"
+            return not self.database.execute(busy).fetchall()
 
         wait_for("no job is due", is_idle)
 
