@@ -5,7 +5,7 @@
 //!
 //! A call goes down this list, and its answer up:
 //!
-//! - `api`: HTTP routes, which `openapi` describes. [`ops`]: checks calls and turns them into register commands. `scan`, `export` and
+//! - `api`: the HTTP routes and their description. [`ops`]: checks calls and turns them into register commands. `scan`, `export` and
 //!   `watch`: the calls on many keys. [`answers`]: turns the register's answer into an answer or error of the API.
 //! - `engine`: our own nodes, as below, or `on_etcd`, where `cells` runs the operations.
 //! - [`front`]: `admission`, and `turns` at a key; `driver`: runs an operation to its end.
@@ -19,6 +19,7 @@ pub mod answers;
 mod api;
 mod cells;
 pub mod clocks;
+mod cluster_report;
 pub mod config;
 mod driver;
 mod engine;
@@ -27,7 +28,6 @@ mod export;
 pub mod front;
 pub mod metrics;
 mod on_etcd;
-mod openapi;
 pub mod ops;
 pub mod ring;
 mod scan;

@@ -126,8 +126,9 @@ pub struct FrontMetrics {
     watch_waits: Counter,
 }
 
-/// Counters since this kvfront started. Rates are the differences of two answers.
-#[derive(Debug, Clone, Copy, serde::Serialize)]
+/// Counters since this kvfront started. Rates are the differences of two responses.
+#[derive(Debug, Clone, Copy, serde::Serialize, schemars::JsonSchema)]
+#[schemars(inline)]
 pub(crate) struct Totals {
     cas_conflicts: u64,
     read_repairs: u64,

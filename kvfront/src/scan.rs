@@ -420,7 +420,7 @@ mod tests {
     use register::scan::{BallotBytes, ScanRecord, ScanValue};
     use register::{Ballot, HlcTime};
 
-    use super::{KeyCopy, Verdict, judge, judge_all, page_limit, safe_bound};
+    use super::{Items, KeyCopy, Verdict, judge, judge_all, page_limit, safe_bound};
     use crate::ring::{PARTITIONS, Preference};
     use crate::transport::ScanPage;
 
@@ -428,6 +428,18 @@ mod tests {
         Ballot {
             time: HlcTime::from_unix_ms(n),
             incarnation: 1,
+        }
+    }
+
+    #[test]
+    fn a_page_written_by_hand_is_what_its_type_writes() {
+        for (keys, next) in [(&[][..], None), (&["a", "b\""], Some("b\""))] {
+            let mut items = Items::new(2);
+            keys.iter().for_each(|key| items.add(key, "1.50", ballot(1)));
+            let body = items.end(next);
+            let page: kv_api::ScanAnswer = serde_json::from_slice(&body).unwrap();
+            assert_eq!((page.items.len(), page.next.as_deref()), (keys.len(), next));
+            assert_eq!(serde_json::to_vec(&page).unwrap(), body);
         }
     }
 

@@ -9,19 +9,20 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, StreamExt};
-use kv_api::{Operation, ReceivedBatch, ReceivedOp, write_open_item};
+use kv_api::{ErrorBody, Operation, ReceivedBatch, ReceivedOp, write_open_item};
 use kv_http::{CheckedJson, Checks};
 use serde::Serialize;
-use serde_json::{Value, json};
 use service::auth::Principal;
 use service::http::ApiError;
 
-use super::Api;
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
+use super::state::Api;
 use crate::answers::{Found, OpAnswer, OpError};
 use crate::ops::{Attempt, Ops};
 
+/// Bytes of the largest batch body.
+pub(super) const BATCH_BODY_MAX_BYTES: usize = 16 << 20;
 /// Keys of one batch that are worked on at a time.
 pub(super) const BATCH_PARALLEL_KEYS: usize = 128;
 /// Status of what an ordered batch did not run.
@@ -173,7 +174,7 @@ fn answer_body(ops: &[Op], results: Vec<OpResult>) -> Vec<u8> {
             Some(Err(error)) => write_error(&mut out, error),
             None => {
                 let detail = format!("not run: operation {last_run} of this ordered batch failed or was refused");
-                write_result(&mut out, NOT_RUN, json!({ "detail": detail }));
+                write_result(&mut out, NOT_RUN, ErrorBody { detail, outcome: None });
             }
         }
     }
@@ -199,17 +200,48 @@ fn write_result<T: Serialize>(out: &mut Vec<u8>, status: u16, body: T) {
 
 fn write_error(out: &mut Vec<u8>, error: OpError) {
     let error = ApiError::from(error);
-    let mut body = error.body();
-    body["status"] = Value::from(error.status.as_u16());
+    let (body, status) = (error.body(), error.status.as_u16());
     // Serializing strings and numbers into memory cannot fail.
-    let _ = serde_json::to_writer(out, &body);
+    let _ = serde_json::to_writer(out, &WithStatus { body, status });
 }
 
 #[cfg(test)]
 mod tests {
-    use kv_api::{Operation, ReleaseQuery};
+    use kv_api::{BatchAnswer, Item, OkAnswer, ReleaseQuery, stored_value};
+    use serde_json::json;
 
-    use super::group_by_key;
+    use super::*;
+
+    #[test]
+    fn the_body_written_by_hand_is_what_the_types_write() {
+        let version = "0000000000000001-0000000000000002".parse().unwrap();
+        let found = OpAnswer::Found(Found {
+            value: "7".into(),
+            version,
+        });
+        let results = vec![
+            Some(Ok(found)),
+            Some(Ok(OpAnswer::Ok(OkAnswer { ok: true }))),
+            Some(Err(OpError::NotFound)),
+            None,
+        ];
+        let body = answer_body(&vec![(Operation::Get("a".to_owned()), None); 4], results);
+        let item = Item {
+            key: "a".to_owned(),
+            value: stored_value("7").unwrap(),
+            version: Some(version.into()),
+        };
+        let expected = [
+            json!(WithStatus {
+                body: item,
+                status: 200
+            }),
+            json!({"ok": true, "status": 200}),
+            json!({"detail": kv_api::KEY_NOT_FOUND, "status": 404}),
+            json!({"detail": "not run: operation 2 of this ordered batch failed or was refused", "status": 424}),
+        ];
+        assert_eq!(serde_json::from_slice::<BatchAnswer>(&body).unwrap().results, expected);
+    }
 
     #[test]
     fn one_keys_operations_stay_in_order_and_locks_are_not_keys() {

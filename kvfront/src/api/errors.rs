@@ -1,6 +1,6 @@
 //! Errors as HTTP answers: the one place where a status is chosen.
 
-use kv_api::ApiRuleError;
+use kv_api::{ApiRuleError, QuorumFailure};
 use service::http::ApiError;
 
 use crate::answers::OpError;
@@ -27,10 +27,12 @@ impl From<OpError> for ApiError {
                 silent,
                 ..
             } => Self::unavailable(detail)
-                .with("answered", answered)
-                .with("needed", needed)
-                .with("replicas", of)
-                .with("silent", silent)
+                .with_fields(&QuorumFailure {
+                    answered,
+                    needed,
+                    replicas: of,
+                    silent,
+                })
                 .retry_after_sec(RETRY_AFTER_SEC),
             OpError::Refused(_) => Self::unavailable(detail).retry_after_sec(RETRY_AFTER_SEC),
             OpError::Unknown(_) => Self::outcome_unknown(detail),

@@ -8,26 +8,27 @@ use kv_api::{RawValue, Version};
 use register::hashing::partition_of;
 use register::message::{List, PageRecord};
 use register::{Ballot, Key};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use service::auth::Principal;
 use service::http::{ApiError, Json, Query};
 
-use super::Api;
-use super::admin::state_of;
 use super::errors::{not_started, rule_error};
 use super::kv::PathKey;
 use super::rights::{self, Action};
+use super::state::Api;
+use crate::cluster_report::NodeState;
 use crate::front::Front;
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 pub(super) struct ExplainQuery {
     /// Whether each copy comes with its value.
     #[serde(default)]
     values: bool,
 }
 
-/// What is known of a key.
-#[derive(Debug, Serialize)]
+/// The copies of a key.
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Explained {
     key: String,
     partition: usize,
@@ -44,16 +45,14 @@ pub(super) struct Explained {
 }
 
 /// What one node of the list holds.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(inline)]
 struct NodeCopy {
     name: String,
     url: String,
-    /// `home`, or `spare`: keeps what a home misses.
-    role: &'static str,
-    /// As in `/cluster`.
-    state: &'static str,
-    /// `newest`, `older`, `absent`, or `unknown` when it did not answer.
-    has: &'static str,
+    role: Role,
+    state: NodeState,
+    has: Held,
     version: Option<Version>,
     /// When that version was made, Unix seconds.
     written_at: Option<f64>,
@@ -66,12 +65,33 @@ struct NodeCopy {
     value: Option<Box<RawValue>>,
     /// The home for which this node keeps it as a hint.
     hint_for: Option<String>,
-    /// Why it did not answer.
+    /// Why it did not respond.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
     error: Option<String>,
     /// For comparing.
     #[serde(skip)]
     ballot: Option<Ballot>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+enum Role {
+    Home,
+    /// Keeps what a home misses.
+    Spare,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+enum Held {
+    Newest,
+    Older,
+    Absent,
+    /// The node did not respond.
+    Unknown,
 }
 
 pub(super) async fn explain(
@@ -87,14 +107,22 @@ pub(super) async fn explain(
     let key = Key::data(&name);
     let preference = front.ring.preference(&key);
     let asked = preference.nodes.iter().enumerate().map(|(rank, &node)| {
-        let role = if rank < preference.homes { "home" } else { "spare" };
+        let role = if rank < preference.homes {
+            Role::Home
+        } else {
+            Role::Spare
+        };
         copy_of(front, &key, node, role, query.values)
     });
     let mut nodes = join_all(asked).await;
     let newest = nodes.iter().filter_map(|copy| copy.ballot).max();
     for copy in &mut nodes {
         if copy.ballot.is_some() {
-            copy.has = if copy.ballot == newest { "newest" } else { "older" };
+            copy.has = if copy.ballot == newest {
+                Held::Newest
+            } else {
+                Held::Older
+            };
         }
     }
     Ok(Json(Explained {
@@ -103,21 +131,21 @@ pub(super) async fn explain(
         homes: preference.homes,
         quorum: preference.quorum(),
         version: newest.map(Version::from),
-        copies: nodes.iter().filter(|copy| copy.has == "newest").count(),
+        copies: nodes.iter().filter(|copy| copy.has == Held::Newest).count(),
         key: name,
         nodes,
     }))
 }
 
 /// Asks one node.
-async fn copy_of(front: &Front, key: &Key, node: usize, role: &'static str, with_value: bool) -> NodeCopy {
+async fn copy_of(front: &Front, key: &Key, node: usize, role: Role, with_value: bool) -> NodeCopy {
     let backend = &front.ring.backends()[node];
     let mut copy = NodeCopy {
         name: backend.name.to_string(),
         url: backend.url.to_string(),
         role,
-        state: "down",
-        has: "absent",
+        state: NodeState::Down,
+        has: Held::Absent,
         version: None,
         written_at: None,
         deleted: false,
@@ -131,12 +159,12 @@ async fn copy_of(front: &Front, key: &Key, node: usize, role: &'static str, with
         Ok(Some(record)) => copy.take(record, with_value),
         Ok(None) => {}
         Err(reason) => {
-            copy.has = "unknown";
+            copy.has = Held::Unknown;
             copy.error = Some(reason);
         }
     }
     // Taken after the request, because its result updates the node's health.
-    copy.state = state_of(&front.transport.status(node).0);
+    copy.state = NodeState::from(&front.transport.status(node).0);
     copy
 }
 

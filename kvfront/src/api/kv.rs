@@ -9,12 +9,13 @@ use kv_api::{CasAnswer, CasRequest, ConsistencyQuery, DeleteQuery, ExportPage, P
 use kv_http::{Call, CheckedJson, Checks, NoBody, etag, precondition_failed};
 use register::proposer::Consistency;
 use service::auth::Principal;
+use service::http::route::{Input, Route};
 use service::http::{ApiError, Json, Query};
 
-use super::Api;
 use super::errors::rule_error;
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
+use super::state::Api;
 use crate::answers::{Found, OpError};
 use crate::scan::{self, ScanRange};
 
@@ -41,6 +42,15 @@ impl<S: Sync> FromRequestParts<S> for PathKey {
         kv_api::decode_key(raw)
             .map(|key| Self(key.into_owned()))
             .map_err(|e| rule_error(&e))
+    }
+}
+
+impl Input for PathKey {
+    fn describe<S>(route: Route<S>) -> Route<S> {
+        route
+            .path::<kv_api::schema::Key>()
+            .example("key", "greeting")
+            .errors(&[422])
     }
 }
 

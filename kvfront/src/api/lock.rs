@@ -6,10 +6,10 @@ use kv_http::{Call, Checks, QueryOrBody};
 use service::auth::Principal;
 use service::http::{ApiError, Json};
 
-use super::Api;
 use super::kv::PathKey;
 use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
+use super::state::Api;
 
 pub(super) async fn acquire(
     State(api): State<Api>,

@@ -12,14 +12,16 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use tokio::time::timeout;
 
-use super::{Api, BATCH_BODY_MAX_BYTES, errors};
+use super::batch::{BATCH_BODY_MAX_BYTES, BATCH_PARALLEL_KEYS};
+use super::errors;
+use super::state::Api;
 
 /// How long the body of a refused batch is still taken in. After that its connection is closed, and the client may miss the refusal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets a batch through only if there is room for the largest possible one, because its size is unknown until it is parsed.
 pub(super) async fn refuse_batch_when_busy(State(api): State<Api>, request: Request, next: Next) -> Response {
-    match api.ops.engine.room_for(super::batch::BATCH_PARALLEL_KEYS) {
+    match api.ops.engine.room_for(BATCH_PARALLEL_KEYS) {
         Ok(()) => next.run(request).await,
         Err(reason) => {
             // Answering before the request is fully read closes the connection, and the client may then miss the answer.

@@ -5,6 +5,7 @@ use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use kv_api::{REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER};
 use service::http::ApiError;
+use service::http::route::Input;
 
 use crate::answers::OpError;
 use crate::ops::{Attempt, Ops};
@@ -36,6 +37,9 @@ impl<S: Sync> FromRequestParts<S> for RequestHeaders {
         Ok(Self { id, is_first })
     }
 }
+
+// The route table describes the headers, because a batch reads them but rejects a request id.
+impl Input for RequestHeaders {}
 
 /// A header as text. Invalid UTF-8 becomes replacement characters, which the later parsing rejects.
 fn text(headers: &HeaderMap, name: &str) -> Option<String> {

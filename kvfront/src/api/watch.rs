@@ -10,9 +10,9 @@ use kv_http::{Call, Checks, NoBody};
 use service::auth::Principal;
 use service::http::{ApiError, Query, event_stream};
 
-use super::Api;
 use super::errors::not_started;
 use super::rights::{self, Action};
+use super::state::Api;
 use crate::engine::Engine;
 use crate::watch::{MAX_WATCHERS, ParsePositionError};
 

@@ -8,13 +8,13 @@ use etcd::Health;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use register::proposer::Outcome;
-use serde_json::{Value, json};
 use service::metrics::Metrics;
 use service::{Heartbeat, Shutdown};
 
 use super::EtcdEngine;
 use crate::answers::{OpError, RegisterAnswer};
 use crate::clocks::set_back_error;
+use crate::cluster_report::{Cluster, EngineName, EtcdMember, Member, NodeState, Phase, Standing};
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// `/ready` turns to 503 when no read has succeeded for this long. An election takes less.
@@ -152,44 +152,45 @@ impl EtcdEngine {
         }
     }
 
-    /// The answer of `/cluster`. It has the fields of our own engine wherever they mean the same.
-    pub(crate) fn report(&self) -> Value {
+    pub(crate) fn report(&self) -> Cluster {
         let members = self.store.cluster.health();
-        json!({
-            "engine": "etcd",
-            "status": if members.iter().any(|member| member.answered_at.is_some()) { "serving" } else { "starting" },
-            "backends": self.members,
-            "up": members.iter().filter(|member| member.is_up()).count(),
-            "rf": self.majority(),
-            "quorum": self.majority(),
-            "incarnation": format!("{:016x}", self.clocks.incarnation()),
-            "hints_waiting": 0,
-            "counters": self.metrics.totals(),
-            "alarms": alarms(&members),
-            "nodes": members.iter().map(member_report).collect::<Vec<_>>(),
-        })
+        let has_contact = members.iter().any(|member| member.answered_at.is_some());
+        Cluster {
+            engine: EngineName::Etcd,
+            status: if has_contact { Phase::Serving } else { Phase::Starting },
+            backends: self.members,
+            up: members.iter().filter(|member| member.is_up()).count(),
+            rf: self.majority(),
+            quorum: self.majority(),
+            incarnation: format!("{:016x}", self.clocks.incarnation()),
+            hints_waiting: 0,
+            counters: self.metrics.totals(),
+            nodes: members.iter().map(member_report).collect(),
+            alarms: Some(alarms(&members).into_iter().map(str::to_owned).collect()),
+            own: None,
+        }
     }
 }
 
-fn member_report(member: &Health) -> Value {
+fn member_report(member: &Health) -> Member {
     let (state, error) = match &member.error {
-        Some(error) => ("down", Some(error.to_string())),
-        None if member.is_up() => ("up", None),
-        None if member.status.is_learner => ("suspected", Some("it is a learner".to_owned())),
-        None => ("suspected", Some("it has no leader".to_owned())),
+        Some(error) => (NodeState::Down, Some(error.to_string())),
+        None if member.is_up() => (NodeState::Up, None),
+        None if member.status.is_learner => (NodeState::Suspected, Some("it is a learner".to_owned())),
+        None => (NodeState::Suspected, Some("it has no leader".to_owned())),
     };
-    json!({
-        "name": name_of(member),
-        "url": member.url,
-        "up": member.is_up(),
-        "state": state,
-        "standing": member.is_up().then_some("voting"),
-        "error": error,
-        "last_answer_ms_ago": member.answered_at.map(|at| at.elapsed().as_millis()),
-        "leader": member.is_leader(),
-        "version": member.status.version,
-        "db_bytes": member.status.db_size,
-        "quota_bytes": member.quota_bytes,
+    Member::Etcd(EtcdMember {
+        name: name_of(member).to_owned(),
+        url: member.url.clone(),
+        up: member.is_up(),
+        state,
+        standing: member.is_up().then_some(Standing::Voting),
+        error,
+        last_answer_ms_ago: member.answered_at.map(|at| at.elapsed().as_millis()),
+        leader: member.is_leader(),
+        version: member.status.version.clone(),
+        db_bytes: member.status.db_size,
+        quota_bytes: member.quota_bytes,
     })
 }
 

@@ -18,6 +18,7 @@ use register::collect::{Collect, may_be_collected};
 use register::maintenance::Ended;
 use register::message::{List, PageRecord, Reply};
 use register::{Request, Standing};
+use schemars::JsonSchema;
 use serde::Serialize;
 use service::Heartbeat;
 
@@ -63,12 +64,13 @@ impl Visit {
     }
 }
 
-/// Counts of one pass; a record counts once for each node that holds it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+/// The last pass of tombstone collection. A record counts once for each node that holds it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub(crate) struct CollectionCounts {
-    /// Records that have gone, or ended.
+    /// Records that were removed or have expired.
     collected: usize,
-    /// Records that wait for a node that is away.
+    /// Records that wait for a node that is down.
     waiting: usize,
 }
 

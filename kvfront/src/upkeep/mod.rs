@@ -28,14 +28,16 @@ use std::time::Duration;
 use register::membership::NodeStatus;
 use service::Tasks;
 
-use self::collection::{Collection, CollectionCounts};
+use self::collection::Collection;
+pub(crate) use self::collection::CollectionCounts;
 use self::hints::HintFlush;
 use self::membership::Membership;
 use self::pace::Pace;
 use self::quorum::QuorumWatch;
 pub(crate) use self::refill::RefillProgress;
 use self::refill::Refilling;
-use self::repair::{Repair, RepairCounts};
+use self::repair::Repair;
+pub(crate) use self::repair::RepairCounts;
 use self::report::Report;
 use crate::config::Config;
 use crate::front::Front;

@@ -19,6 +19,7 @@ use register::membership::{NodeRequest, NodeStatus, Peer};
 use register::message::List;
 use register::refill::Refill;
 use register::{Ballot, Key, Standing};
+use schemars::JsonSchema;
 use serde::Serialize;
 use service::Heartbeat;
 use tokio::sync::watch;
@@ -46,14 +47,15 @@ const LEFT_OVER_MAX: usize = 1_024;
 /// How often those are tried.
 const LEFT_OVER_TRIES: usize = 4;
 
-/// How far the filling of one node has come.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+/// The progress of refilling a node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub(crate) struct RefillProgress {
-    /// Complete or cut-off passes before this one.
+    /// Complete or interrupted passes before this one.
     passes: u64,
-    /// Visits to keys that went well in this pass; a key is visited once for each node that holds it.
+    /// Keys copied in this pass. A key counts once for each node that holds it.
     keys: u64,
-    /// Visits that did not, so far.
+    /// Keys that could not be copied so far.
     failed: u64,
 }
 

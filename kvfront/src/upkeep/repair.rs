@@ -23,6 +23,7 @@ use register::hashing::{LEAVES_PER_PARTITION, PARTITIONS};
 use register::message::{Held, List, PageReply, Reply};
 use register::proposer::Outcome;
 use register::{Ballot, Key, Request, Standing};
+use schemars::JsonSchema;
 use serde::Serialize;
 use service::Heartbeat;
 use tokio::sync::watch;
@@ -48,20 +49,21 @@ const PAGE_RECORDS: u32 = 1_024;
 /// Keys under way at a time.
 const PARALLEL_KEYS: usize = 32;
 
-/// What came of a comparison.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+/// The last comparison of the replicas.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub(crate) struct RepairCounts {
-    /// Comparisons that came to an end since this kvfront started.
+    /// Comparisons completed since this kvfront started.
     passes: u64,
-    /// Partitions whose whole list answered in the last one.
+    /// Partitions whose nodes all responded.
     partitions_compared: usize,
-    /// Those that differed in both looks.
+    /// Partitions that differed twice in a row.
     partitions_differing: usize,
-    /// Keys repaired in the last one.
+    /// Keys that were repaired.
     keys_repaired: usize,
     /// Keys that could not be repaired.
     keys_failed: usize,
-    /// Records on nodes that are not in their key's list, and that those in it do not all have.
+    /// Records on nodes outside their key's preference list, kept because a node in the list lacks them.
     strays: usize,
 }
 

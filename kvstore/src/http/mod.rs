@@ -15,7 +15,7 @@ use std::sync::Arc;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::{Method, StatusCode};
 use register::Standing;
-use serde_json::{Value, json};
+use serde::Serialize;
 use service::Tasks;
 use service::auth::Right;
 use service::http::{ApiError, Json, Routes, Server, ShortCut, ShortCuts, health};
@@ -81,14 +81,19 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
     Server::new(tasks, metrics, body_limit_bytes, guard).with_short_cuts(routes, short_cuts)
 }
 
+#[derive(Serialize)]
+struct Voting {
+    status: &'static str,
+}
+
 /// `/ready/voting`: like `/ready`, but only while the node counts for quorums. A rolling restart waits for it before it stops the next node.
-fn ready_and_voting(node: &Node, tasks: &Tasks) -> (StatusCode, Json<Value>) {
+fn ready_and_voting(node: &Node, tasks: &Tasks) -> (StatusCode, Json<Voting>) {
     let readiness = tasks.readiness();
     let (code, status) = match node.store().progress().standing {
         Standing::Voting => (readiness.status_code(), readiness.status),
         _ => (StatusCode::SERVICE_UNAVAILABLE, "not voting"),
     };
-    (code, Json(json!({ "status": status })))
+    (code, Json(Voting { status }))
 }
 
 fn key_routes(path: &str) -> Routes<Arc<Node>> {

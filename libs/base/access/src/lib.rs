@@ -42,6 +42,7 @@ use service::http::{ApiError, Limits, Routes};
 use service::settings::SettingError;
 use service::tls::{FileError, RELOAD_EVERY};
 
+pub use crate::api::TAG;
 use crate::authenticator::Authenticator;
 pub use crate::guard::CLIENT_HEADER;
 use crate::guard::RouteGuard;

@@ -2,8 +2,10 @@
 
 use register::Ballot;
 use register::change::Answer;
+use serde_json::value::RawValue;
 
-use crate::{CasAnswer, LockAnswer, OkAnswer, PutAnswer, RawValue};
+use crate::bodies::{CasAnswer, PutAnswer};
+use crate::lock::{LockAnswer, OkAnswer};
 
 /// Why an answer of the register cannot be passed on. Both cases mean a bug or damaged data.
 #[derive(Debug, thiserror::Error)]

@@ -1,10 +1,51 @@
-//! One operation of a batch, as clients build it. Servers read [`ReceivedOp`].
+//! A batch as clients build it. Servers read [`ReceivedOp`].
 
-#[cfg(doc)]
-use crate::{AcquireQuery, CasBody, MAX_BATCH_OPS, PutBody, REQUEST_ID_HEADER, ReleaseQuery, RequestName};
-use crate::{Operation, RawValue, ReceivedOp, Token, Version};
+use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
+
+use crate::bodies::Version;
+use crate::received::{Operation, ReceivedOp};
+use crate::token::Token;
+#[cfg(doc)]
+use crate::{AcquireQuery, CasBody, MAX_BATCH_OPS, PutBody, REQUEST_ID_HEADER, ReleaseQuery, RequestName};
+
+/// Body of `POST /kv/batch`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct BatchBody {
+    /// At most [`MAX_BATCH_OPS`]. Operations on one key run in their order, others in parallel.
+    pub ops: Vec<BatchOp>,
+    /// Runs all operations one after the other, and stops at the first that fails or is refused: the rest answer 424 and were not run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ordered: bool,
+}
+
+/// Body of `POST /kv/batch` as a coordinator takes it: [`BatchBody`], with names of changes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct NamedBatchBody {
+    /// As in [`BatchBody`].
+    pub ops: Vec<NamedOp>,
+    /// As in [`BatchBody`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ordered: bool,
+}
+
+/// The response to `POST /kv/batch`.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct BatchAnswer {
+    /// One per operation, in their order.
+    #[schemars(with = "Vec<OpResult>")]
+    pub results: Vec<serde_json::Value>,
+}
+
+#[derive(JsonSchema)]
+#[schemars(inline)]
+#[expect(dead_code, reason = "only its schema is used")]
+struct OpResult {
+    /// The status of the single request, whose body the other fields are. 424 if the operation was not run.
+    status: u16,
+}
 
 /// One operation of a batch, and the name of the change it makes.
 #[derive(Debug, Clone, Serialize)]
@@ -148,6 +189,31 @@ mod tests {
 
     fn read(text: &str) -> Result<NamedOp, String> {
         serde_json::from_str(text).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn named_operations_are_operations() {
+        let text = r#"{"op":"cas","key":"k","version":null,"new":{"a":[1,2.5]},"request_id":"x"}"#;
+        let named: NamedOp = serde_json::from_str(text).unwrap();
+        assert_eq!(named.request_id.as_deref(), Some("x"));
+        assert!(matches!(
+            &named.op,
+            BatchOp::Cas {
+                version: Some(None),
+                old: None,
+                ..
+            }
+        ));
+        let plain: NamedOp = serde_json::from_str(r#"{"op":"get","key":"k"}"#).unwrap();
+        assert_eq!(serde_json::to_string(&plain).unwrap(), r#"{"op":"get","key":"k"}"#);
+        let back: BatchOp = serde_json::from_str(&serde_json::to_string(&named).unwrap()).unwrap();
+        assert!(matches!(
+            back,
+            BatchOp::Cas {
+                version: Some(None),
+                ..
+            }
+        ));
     }
 
     #[test]

@@ -1,30 +1,42 @@
 //! A CAS and a batch as servers read them: with every option, with the expected value as it was written, and with the names of the fields
 //! that have no effect.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
+use schemars::{JsonSchema, Schema};
 use serde::de::{DeserializeOwned, Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::json;
+use serde_json::value::RawValue;
 
-use crate::{AcquireQuery, CasBody, PutBody, RawValue, ReleaseQuery, Version, given};
+use crate::bodies::{CasBody, PutBody, Version, given};
+use crate::lock::{AcquireQuery, ReleaseQuery};
+use crate::rules::MAX_BATCH_OPS;
+use crate::schema::{Key, RequestId, TtlSec};
 
-/// Body of `POST /kv/cas`: [`CasBody`] with a time to live, and with all digits of the expected value.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// Body of `POST /kv/cas`. Either `old` or `version` says what is expected.
+// Unlike `CasBody`, it has a time to live and keeps all digits of the expected value.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Cas", extend("examples" = [{"key": "counter", "old": null, "new": 1}]))]
+#[schemars(extend("not" = {"required": ["old", "version"], "properties": {"old": {"not": {"type": "null"}}}}))]
 pub struct CasRequest {
     /// The key.
+    #[schemars(with = "Key")]
     pub key: String,
     /// The expected value. Null, or neither this nor `version`, means absent or null.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub old: Option<Box<RawValue>>,
-    /// The expected version; `Some(None)` means absent.
+    /// The expected version. Null means that the key must be absent.
     #[serde(skip_serializing_if = "Option::is_none", default, deserialize_with = "given")]
     pub version: Option<Option<Version>>,
     /// The new value.
     pub new: Box<RawValue>,
     /// Seconds until the new value expires.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(with = "Option<TtlSec>")]
     pub ttl_sec: Option<f64>,
-    /// Refused when lower than the fence the key has seen.
+    /// The fence of a lock. The change is rejected if the key has seen a higher one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub fence: Option<u64>,
 }
@@ -44,26 +56,29 @@ impl From<CasBody> for CasRequest {
 }
 
 /// Query of `DELETE /kv/{key}`.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct DeleteQuery {
     /// Deletes only while the value still has this version.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub version: Option<Version>,
-    /// Refused when lower than the fence the key has seen.
+    /// The fence of a lock. The change is rejected if the key has seen a higher one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub fence: Option<u64>,
 }
 
 /// Body of `POST /kv/batch`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[schemars(rename = "Batch")]
 pub struct ReceivedBatch {
-    /// As in [`crate::BatchBody`].
+    /// The operations.
+    #[schemars(with = "Vec<OpSchema>", length(max = MAX_BATCH_OPS))]
     pub ops: Vec<ReceivedOp>,
-    /// As in [`crate::BatchBody`].
+    /// Runs the operations one after the other, and stops at the first that fails or is rejected.
     #[serde(default)]
     pub ordered: bool,
-    /// Asks for a transaction, which the KV does not have. It is read in order to be rejected.
+    /// The KV has no transactions, so true is rejected.
     #[serde(default)]
+    #[schemars(extend("enum" = [false, null]))]
     pub atomic: Option<bool>,
 }
 
@@ -127,6 +142,49 @@ impl Operation {
             Self::Lock(..) => &["op", "key", "ttl_sec", "owner", "request_id"],
             Self::Unlock(..) => &["op", "key", "token", "request_id"],
         }
+    }
+}
+
+/// An operation of a batch, with the fields of its single request.
+// The schema of what `OpVisitor` reads.
+#[derive(JsonSchema)]
+#[serde(tag = "op", rename_all = "lowercase", rename = "Operation")]
+#[schemars(transform = forbid_foreign_fields)]
+#[expect(dead_code, reason = "only its schema is used")]
+enum OpSchema {
+    Get(InBatch<()>),
+    Put(InBatch<PutBody>),
+    Cas(InBatch<CasRequest>),
+    Delete(InBatch<DeleteQuery>),
+    Lock(InBatch<AcquireQuery>),
+    Unlock(InBatch<ReleaseQuery>),
+}
+
+#[derive(JsonSchema)]
+#[schemars(inline)]
+#[expect(dead_code, reason = "only its schema is used")]
+struct InBatch<T> {
+    key: Key,
+    request_id: Option<RequestId>,
+    #[serde(flatten)]
+    fields: T,
+}
+
+/// A field of another operation may be a condition or an expiry, which this one would ignore.
+fn forbid_foreign_fields(schema: &mut Schema) {
+    let Some(serde_json::Value::Array(variants)) = schema.get_mut("oneOf") else {
+        return;
+    };
+    let all = variants.iter().filter_map(|variant| variant["properties"].as_object());
+    let all: BTreeSet<String> = all.flat_map(|fields| fields.keys().cloned()).collect();
+    for variant in variants.iter_mut().filter_map(serde_json::Value::as_object_mut) {
+        let foreign: Vec<_> = all
+            .iter()
+            .filter(|name| variant["properties"].get(name).is_none())
+            .collect();
+        variant.insert("propertyNames".to_owned(), json!({"not": {"enum": foreign}}));
+        // Those of the single request lack `op`.
+        variant.remove("examples");
     }
 }
 
@@ -262,5 +320,26 @@ impl<'de> Visitor<'de> for OpVisitor {
 impl<'de> Deserialize<'de> for ReceivedOp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_map(OpVisitor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_schema_of_an_operation_has_the_fields_that_are_read() {
+        let schema = schemars::schema_for!(OpSchema).to_value();
+        let variants = schema["oneOf"].as_array().unwrap();
+        assert_eq!(variants.len(), 6);
+        for variant in variants {
+            let op = json!({"op": variant["properties"]["op"]["const"], "key": "k", "value": 1, "new": 1});
+            let read: ReceivedOp = serde_json::from_str(&op.to_string()).unwrap();
+            let described = variant["properties"].as_object().unwrap().keys().map(String::as_str);
+            assert_eq!(
+                BTreeSet::from_iter(described),
+                read.op.field_names().iter().copied().collect()
+            );
+        }
     }
 }

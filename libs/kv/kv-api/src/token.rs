@@ -3,12 +3,16 @@
 use std::fmt;
 use std::ops::Deref;
 
+use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::rules::MAX_OWNER_BYTES;
+
 /// Proves who holds a lock. `Debug` and errors hide it, so that whatever is logged cannot free somebody's lock.
-#[derive(Clone, PartialEq, Eq, Serialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(transparent)]
+#[schemars(inline, description = "", extend("maxLength" = MAX_OWNER_BYTES))]
 pub struct Token(String);
 
 impl fmt::Debug for Token {

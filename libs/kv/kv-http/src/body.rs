@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts as _, Request};
 use kv_api::{AcquireQuery, RawValue, ReleaseQuery, RenewQuery};
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
+use service::http::route::{Input, Route};
 use service::http::{ApiError, Query, Warnings, body_text, packed};
 
 use crate::limits::Call;
@@ -33,6 +35,8 @@ impl<S: Send + Sync> FromRequest<S> for NoBody {
         Ok(Self)
     }
 }
+
+impl Input for NoBody {}
 
 /// The options of a lock call.
 pub trait LockOptions: DeserializeOwned + Send {
@@ -98,6 +102,12 @@ impl<T: LockOptions, S: Send + Sync> FromRequest<S> for QueryOrBody<T> {
         };
         let Query(options) = Query::from_request_parts(&mut parts, state).await?;
         Ok(Self(options))
+    }
+}
+
+impl<T: JsonSchema> Input for QueryOrBody<T> {
+    fn describe<S>(route: Route<S>) -> Route<S> {
+        route.query::<T>().errors(&[422])
     }
 }
 

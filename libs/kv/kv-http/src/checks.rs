@@ -7,6 +7,7 @@ use axum::http::header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFI
 use axum::http::request::Parts;
 use kv_api::{REQUEST_ID_HEADER, ReceivedBatch};
 use register::change::Precondition;
+use service::http::route::Input;
 use service::http::{ApiError, Warnings};
 
 use crate::limits::Call;
@@ -50,6 +51,8 @@ impl<S: Sync> FromRequestParts<S> for Checks {
         Ok(Self { warnings, precondition })
     }
 }
+
+impl Input for Checks {}
 
 impl Checks {
     /// For a call that evaluates `If-Match` and `If-None-Match`. Gives their condition, if the request has one.

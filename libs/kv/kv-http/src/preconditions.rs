@@ -2,7 +2,7 @@
 
 use axum::http::header::ETAG;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use kv_api::Version;
+use kv_api::{PreconditionFailure, Version};
 use register::Ballot;
 use register::change::VersionSet;
 use service::http::{ApiError, Warnings};
@@ -25,18 +25,17 @@ pub fn etag(version: &Version) -> Option<HeaderValue> {
 /// The 412 for a key that has the `current` version, or is absent.
 #[must_use]
 pub fn precondition_failed(current: Option<Ballot>) -> ApiError {
-    let error = |state: &str| {
-        let detail = format!("{MATCH} or {NONE_MATCH} does not hold: the key {state}; nothing was changed");
-        ApiError::new(StatusCode::PRECONDITION_FAILED, detail).with("ok", false)
+    let version = current.map(Version::from);
+    let state = match &version {
+        Some(version) => format!("has the version {}", version.0),
+        None => "is absent".to_owned(),
     };
-    let Some(version) = current.map(Version::from) else {
-        return error("is absent");
-    };
-    let error = error(&format!("has the version {}", version.0)).with("version", version.0.as_str());
-    match etag(&version) {
-        Some(etag) => error.with_header(ETAG, etag),
-        None => error,
+    let detail = format!("{MATCH} or {NONE_MATCH} does not hold: the key {state}; nothing was changed");
+    let mut error = ApiError::new(StatusCode::PRECONDITION_FAILED, detail);
+    if let Some(etag) = version.as_ref().and_then(etag) {
+        error = error.with_header(ETAG, etag);
     }
+    error.with_fields(&PreconditionFailure { ok: false, version })
 }
 
 /// `If-Match` compares strongly, so a weak tag matches nothing.

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, HashSet};
 
 use axum::extract::{FromRequest, Request};
 use kv_api::{CasRequest, PutBody, RawValue, ReceivedBatch, ReceivedOp};
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
+use service::http::route::{Input, Route};
 use service::http::{ApiError, Json, Warnings};
 
 use crate::checks::{IGNORED_NAMES_MAX, ignored_limit};
@@ -57,6 +59,12 @@ impl<T: ChangeBody, S: Send + Sync> FromRequest<S> for CheckedJson<T> {
             Search::default().body(body, text, &unknown)
         };
         Json::checked(request, check).await.map(|Json(body)| Self(body))
+    }
+}
+
+impl<T: JsonSchema> Input for CheckedJson<T> {
+    fn describe<S>(route: Route<S>) -> Route<S> {
+        route.request::<T>().errors(&[422])
     }
 }
 

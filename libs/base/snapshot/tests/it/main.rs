@@ -264,14 +264,21 @@ async fn a_shared_database_is_not_restored_under_a_running_worker() {
         backup: id(),
         version: NEW.0.len(),
     };
+    // The loop is not cancelled: its last update could commit during the second request.
+    let is_alive = std::cell::Cell::new(true);
     let beating = async {
-        loop {
+        while is_alive.get() {
             running.execute("UPDATE workers SET beat = beat + 1").await;
         }
     };
-    tokio::select! {
-        begun = running.client.begin(&begin) => assert_rejected(begun, StatusCode::CONFLICT, "another workflow"),
-        () = beating => {}
-    }
+    let rejected = async {
+        assert_rejected(
+            running.client.begin(&begin).await,
+            StatusCode::CONFLICT,
+            "another workflow",
+        );
+        is_alive.set(false);
+    };
+    tokio::join!(beating, rejected);
     running.client.begin(&begin).await.unwrap();
 }

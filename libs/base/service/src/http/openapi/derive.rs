@@ -86,7 +86,7 @@ fn responses(spec: &Spec) -> Vec<ResponseSpec> {
 
 fn parameters(Entry { path, spec, .. }: &Entry) -> Vec<Value> {
     let mut all = Vec::new();
-    let types = spec.path.map(schemas::parameter).unwrap_or_default();
+    let types = spec.path.map(schemas::inlined).unwrap_or_default();
     let names = path.split('/').filter_map(|it| it.strip_prefix('{')?.strip_suffix('}'));
     for (index, name) in names.map(|name| name.trim_start_matches('*')).enumerate() {
         let mut schema = match types["type"].as_str() {
@@ -100,7 +100,7 @@ fn parameters(Entry { path, spec, .. }: &Entry) -> Vec<Value> {
         }
         all.push(parameter(name, "path", true, schema));
     }
-    for query in spec.queries.iter().copied().map(schemas::parameter) {
+    for query in spec.queries.iter().copied().map(schemas::inlined) {
         for (name, schema) in query["properties"].as_object().into_iter().flatten() {
             let is_required = query["required"].as_array().is_some_and(|it| it.contains(&json!(name)));
             all.retain(|other| other["name"] != *name || other["in"] != "query");
@@ -108,7 +108,7 @@ fn parameters(Entry { path, spec, .. }: &Entry) -> Vec<Value> {
         }
     }
     for header in &spec.headers {
-        let mut schema = schemas::parameter(header.schema);
+        let mut schema = schemas::inlined(header.schema);
         schema["description"] = json!(header.description);
         all.retain(|other| other["name"] != header.name || other["in"] != "header");
         all.push(parameter(&header.name, "header", header.is_required, schema));

@@ -1,11 +1,12 @@
 //! A document, and the parts that all servers share.
 
+use api_common::ErrorBody;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use super::derive::{describe, paths_and_schemas};
 use super::operation::{self, response_name};
-use super::schemas::Schemas;
+use super::schemas::{self, Schemas};
 use super::{SERVICE_TAG, fields};
 use crate::http::route;
 use crate::http::table::{Routes, Table};
@@ -124,12 +125,9 @@ pub fn object(properties: Value) -> Value {
 /// The schema of an error response, with the additional fields of this server.
 #[must_use]
 pub fn error(own_fields: Value) -> Value {
-    let common = json!({
-        "detail": {"type": "string", "description": "The field, the value, what was expected"},
-        "field": {"type": "string", "description": "The path of the field", "examples": ["origin.lat"]},
-        "outcome": {"type": "string", "enum": ["unknown"], "description": "Something may have been changed all the same"},
-    });
-    json!({"type": "object", "required": ["detail"], "properties": merged(common, own_fields)})
+    let mut error = schemas::inlined(SchemaGenerator::subschema_for::<ErrorBody>);
+    error["properties"] = merged(error["properties"].take(), own_fields);
+    error
 }
 
 fn common_routes() -> Table {

@@ -95,8 +95,8 @@ impl Schemas {
     }
 }
 
-/// The schema of parameters. It has no references, and no nulls, which a URL or a header cannot express.
-pub(super) fn parameter(schema: SchemaFn) -> Value {
+/// A schema for parameters: without references, and without nulls, which a URL or a header cannot express.
+pub(super) fn inlined(schema: SchemaFn) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|it| it.inline_subschemas = true);
     let schema = schema(&mut settings.into_generator()).to_value();
     transformed(schema, &[remove_null, tidy, add_integer_bounds, remove_number_format])

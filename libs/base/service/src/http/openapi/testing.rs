@@ -64,7 +64,8 @@ pub fn described(document: &Document) -> BTreeSet<String> {
 /// The calls that an axum router, or a service around it, has routes for. HEAD is left out, because every GET route has
 /// it.
 ///
-/// axum lists its routes only in its debug text: for each route number first the methods, then the path.
+/// It is for documents made with [`Document::new`]; a derived one cannot miss a route. axum lists its routes only in its
+/// debug text: for each route number first the methods, then the path.
 ///
 /// # Panics
 /// If that text has an unexpected format.

@@ -1,0 +1,229 @@
+//! The route table. A test derives `docs/kv-openapi.json` from it; `UPDATE_GOLDEN=1 cargo test -p kvfront openapi` rewrites the file.
+
+use access::Access;
+use axum::extract::DefaultBodyLimit;
+use axum::http::Method;
+use axum::middleware::from_fn_with_state;
+use kv_api::schema::{Attempt, RequestId};
+use kv_api::{
+    BatchAnswer, ExportQuery, Item, PutAnswer, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, ScanAnswer, WatchChange,
+    WatchGap,
+};
+use service::Tasks;
+use service::auth::Right;
+use service::http::openapi::SERVICE_TAG;
+use service::http::route::{self, Route, delete, get, post, put};
+use service::http::{Routes, Server, ShortCut, ShortCuts, Traced};
+use service::metrics::Metrics;
+use service::traces::Tracer;
+
+use super::batch::{self, BATCH_BODY_MAX_BYTES};
+use super::state::Api;
+use super::{admin, explain, kv, lock, overload, watch};
+use crate::watch::MAX_WATCHERS;
+
+const DOCUMENT: &str = include_str!("../../../docs/kv-openapi.json");
+
+/// On top of twice the largest value (a CAS carries two), so that a value somewhat too large is answered cleanly instead of by a closed
+/// connection.
+const BODY_MARGIN_BYTES: usize = 1 << 20;
+
+/// The route of a single key.
+const KEY_ROUTE: &str = "/kv/{*key}";
+
+const CONDITIONAL: &str = "`If-Match` and `If-None-Match` take a list of versions as in `ETag`, or `*` for any version. The request \
+    succeeds only if the key has one of the versions in `If-Match`, and none of those in `If-None-Match`.";
+
+/// All routes of a kvfront.
+///
+/// A traced call has a single span here, however many nodes it asks. Messages to a node are shared by many operations, so they cannot be
+/// attributed to one.
+pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, access: &Access) -> ShortCuts {
+    let body_limit = 2 * api.ops.max_value_bytes + BODY_MARGIN_BYTES;
+    // The same handlers as in the table.
+    let short_cuts = vec![
+        ShortCut::to(&api, body_limit, (Method::GET, "/kv/", KEY_ROUTE), kv::get_key),
+        ShortCut::to(&api, body_limit, (Method::PUT, "/kv/", KEY_ROUTE), kv::put_key),
+        ShortCut::to_whole(&api, body_limit, (Method::POST, "/kv/cas"), kv::cas),
+    ];
+    Server::new(tasks, metrics, body_limit, access.guard())
+        .traced(Traced::Following(tracer))
+        .with_short_cuts(table(api, access), short_cuts)
+}
+
+fn table(api: Api, access: &Access) -> Routes {
+    // A key may be named `cas` or `batch`, and an empty one gets its own error.
+    let special = |path| Routes::new().group("keys", one_key(path)).hidden();
+    let unless_busy = from_fn_with_state(api.clone(), overload::refuse_batch_when_busy);
+    let batch = Routes::new()
+        .group("keys", [run_batch()])
+        .layered(|router| router.route_layer(unless_busy));
+    let batch = special("/kv/batch")
+        .merge(batch)
+        .layered(|router| router.layer(DefaultBodyLimit::max(BATCH_BODY_MAX_BYTES)));
+    let health = get("/health", Right::Public, admin::health).doc("getHealth", "Check that the process is alive");
+    Routes::new()
+        .group(SERVICE_TAG, [health, route::document("/openapi.json", DOCUMENT)])
+        .group("cluster", cluster())
+        .merge(special("/kv/"))
+        .merge(special("/kv/cas"))
+        .group("keys", keys())
+        .merge(batch)
+        .group("keys", one_key(KEY_ROUTE))
+        .group("locks", locks().map(with_request_id))
+        .with_state(api)
+        .merge(access.routes())
+}
+
+fn one_key(path: &str) -> [Route<Api>; 3] {
+    [
+        get(path, Right::Kv, kv::get_key)
+            .doc("getKey", "Get the value of a key")
+            .response::<Item>(200, "The value")
+            .response_header(200, "ETag", "The version")
+            .empty(304, "The version is among those in `If-None-Match`")
+            .errors(&[404]),
+        with_request_id(put(path, Right::Kv, kv::put_key))
+            .doc("putKey", "Write a value")
+            .response::<PutAnswer>(200, "Written; or rejected by its fence, with `ok` false")
+            .response_header(200, "ETag", "The version"),
+        with_request_id(delete(path, Right::Kv, kv::delete_key))
+            .doc("deleteKey", "Delete a key")
+            .returns(200, "Deleted or absent; or rejected, with `ok` false"),
+    ]
+    .map(|route| route.description(CONDITIONAL).errors(&[412]))
+}
+
+fn keys() -> [Route<Api>; 4] {
+    let events = format!(
+        "Server-Sent Events: `change` (`WatchChange`), `position` (a heartbeat) and `gap` (`WatchGap`). \
+         More than {MAX_WATCHERS} watchers at a time get 503."
+    );
+    [
+        get("/kv", Right::Kv, kv::scan)
+            .doc("scanKeys", "List keys and values in byte order")
+            .response::<ScanAnswer>(200, "A page"),
+        get("/export", Right::Admin, kv::export)
+            .doc("exportKeys", "List keys with their expiry and fence, for backups")
+            .query::<ExportQuery>(),
+        with_request_id(post("/kv/cas", Right::Kv, kv::cas))
+            .doc("compareAndSwap", "Write a value if the current one is as expected")
+            .returns(200, "Swapped; or rejected, with `ok` false and the current value"),
+        get("/watch", Right::Kv, watch::watch)
+            .doc("watchKeys", "Stream changes")
+            .description(&events)
+            .header::<String>("Last-Event-ID", "The same as `after`")
+            .content(200, "text/event-stream", "An endless stream of events")
+            .component::<WatchChange>()
+            .component::<WatchGap>(),
+    ]
+    .map(|route| route.errors(&[422]))
+}
+
+fn run_batch() -> Route<Api> {
+    post("/kv/batch", Right::Kv, batch::batch)
+        .doc("runBatch", "Run many operations in one request")
+        .description("Operations on one key run in their order, others in parallel. Each takes effect on its own.")
+        .response::<BatchAnswer>(200, "A result for each operation")
+}
+
+fn locks() -> [Route<Api>; 3] {
+    [
+        post("/lock/acquire/{*key}", Right::Kv, lock::acquire)
+            .doc("acquireLock", "Acquire a lock")
+            .returns(200, "Acquired; or held by somebody else, with `ok` false"),
+        post("/lock/release/{*key}", Right::Kv, lock::release)
+            .doc("releaseLock", "Release a lock")
+            .returns(200, "It is free; or held by somebody else, with `ok` false"),
+        post("/lock/renew/{*key}", Right::Kv, lock::renew)
+            .doc("renewLock", "Extend a lock")
+            .returns(200, "Renewed; or not held by that token, with `ok` false"),
+    ]
+}
+
+fn cluster() -> [Route<Api>; 3] {
+    [
+        get("/cluster", Right::View, admin::cluster).doc("getCluster", "Get the state of the nodes"),
+        get("/ring", Right::View, admin::ring)
+            .doc("getRing", "Get the nodes of each partition")
+            .errors(&[404]),
+        get("/explain/{*key}", Right::Kv, explain::explain)
+            .doc("explainKey", "Show each node's copy of a key")
+            .description("This is not a quorum read: a version that fewer than `quorum` nodes hold may be discarded.")
+            .errors(&[404]),
+    ]
+}
+
+/// Adds the headers that make a change safe to retry.
+fn with_request_id(route: Route<Api>) -> Route<Api> {
+    let id = "A UUID of version 7 that is the same in every attempt, so that the change takes effect once";
+    route
+        .header::<RequestId>(REQUEST_ID_HEADER, id)
+        .header::<Attempt>(REQUEST_ATTEMPT_HEADER, "The number of the attempt, from 1")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use api_common::ErrorBody;
+    use kv_api::{PreconditionFailure, QuorumFailure};
+    use register::proposer::Consistency;
+    use service::Shutdown;
+    use service::http::openapi::testing::check;
+    use service::http::openapi::{About, Document};
+
+    use super::*;
+    use crate::engine::Engine;
+    use crate::ops::Ops;
+    use crate::transport::tests::empty_node;
+    use crate::upkeep::Upkeep;
+    use crate::upkeep::hints::tests::front_of;
+    use crate::watch::Hub;
+
+    #[derive(schemars::JsonSchema)]
+    #[expect(dead_code, reason = "only its schema is used")]
+    struct ErrorFields {
+        #[serde(flatten)]
+        precondition: Option<PreconditionFailure>,
+        #[serde(flatten)]
+        quorum: Option<QuorumFailure>,
+    }
+
+    #[tokio::test]
+    async fn the_openapi_document_matches_the_code() {
+        let about = About {
+            title: "DroneDispatch key-value store",
+            version: env!("CARGO_PKG_VERSION"),
+            summary: "A replicated, linearizable store of JSON values, with locks.",
+            description: "Bodies are JSON. Times are Unix seconds, and names that end in `_sec` are durations. \
+                Unknown fields and parameters are named in `warnings`; one that is meant as a condition or an expiry gives 400. \
+                In a key in the path, `/` and `:` may be percent-encoded or plain. \
+                503 without `outcome` means that nothing was changed.",
+            tags: &[
+                ("keys", "Values by key"),
+                ("locks", "Locks that expire. Their names are separate from keys"),
+                ("cluster", "Nodes, and where keys are stored"),
+                access::openapi::TAG,
+            ],
+            errors: &[],
+        };
+        let front = front_of(&[empty_node().await, empty_node().await], 2).await;
+        let ops = Arc::new(Ops {
+            engine: Engine::Nodes {
+                hub: Hub::start(Arc::clone(&front), &Tasks::new(Shutdown::new())),
+                front,
+                upkeep: Arc::new(Upkeep::new(2)),
+            },
+            default_consistency: Consistency::Quorum,
+            max_value_bytes: kv_api::MAX_VALUE_BYTES,
+        });
+        let routes = table(Api { ops }, &Access::default());
+        let document = Document::derive::<ErrorBody<ErrorFields>>(&about, [routes.table()]);
+        check(
+            &document,
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/kv-openapi.json"),
+        );
+    }
+}

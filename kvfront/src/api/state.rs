@@ -1,0 +1,57 @@
+//! The state of the handlers.
+
+use std::sync::Arc;
+
+use service::http::{ApiError, detached};
+
+use super::errors;
+use crate::answers::OpError;
+use crate::engine::Engine;
+use crate::front::Front;
+use crate::ops::Ops;
+
+/// What the handlers share.
+#[derive(Debug, Clone)]
+pub(crate) struct Api {
+    pub(crate) ops: Arc<Ops>,
+}
+
+impl Api {
+    /// For the calls that only our own nodes have.
+    pub(super) fn front(&self) -> Result<&Arc<Front>, ApiError> {
+        match &self.ops.engine {
+            Engine::Nodes { front, .. } => Ok(front),
+            Engine::Etcd(_) => Err(ApiError::not_found(
+                "this kvfront runs on etcd, which has no ring: every member holds every key",
+            )),
+        }
+    }
+
+    /// Admits one operation and runs it to its end, whether or not the client waits.
+    pub(super) async fn run<T, F, Fut>(&self, work: F) -> Result<T, ApiError>
+    where
+        T: Send + 'static,
+        F: FnOnce(Arc<Ops>) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<T, OpError>> + Send + 'static,
+    {
+        self.run_sized(1, work).await
+    }
+
+    /// As [`Self::run`], for work that counts as several operations.
+    pub(super) async fn run_sized<T, F, Fut>(&self, operations: usize, work: F) -> Result<T, ApiError>
+    where
+        T: Send + 'static,
+        F: FnOnce(Arc<Ops>) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<T, OpError>> + Send + 'static,
+    {
+        let admitted = self.ops.engine.admit(operations).await;
+        let permit = admitted.map_err(|e| errors::not_started(&e))?;
+        let ops = Arc::clone(&self.ops);
+        detached(async move {
+            let result = work(ops).await.map_err(ApiError::from);
+            drop(permit);
+            result
+        })
+        .await
+    }
+}
