@@ -11,6 +11,7 @@ KEY = "Idempotency-Key"
 KEY_MAX = 255  # characters, as the document says
 REQUEST = "Request-Id"
 ATTEMPT = "Request-Attempt"
+KV_FIELDS = set("ops ordered atomic op key request_id value old new version ttl_sec fence owner token".split())
 RECEIVER = os.environ.get("RECEIVER", "")
 ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION")  # fields with somebody whom our services call
 
@@ -39,6 +40,11 @@ def before_call(context, case, kwargs):
             continue
         if is_uuid(change.get("request_id")):
             change["request_id"] = name_of_now()
+        if case.path.startswith("/kv"):
+            # The KV rejects an unknown field whose name looks like a condition, such as `if`, at any depth.
+            for name in change.keys() - KV_FIELDS:
+                del change[name]
+                change["comment"] = name
 
 
 def prepare(value: object) -> None:
