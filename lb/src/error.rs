@@ -7,8 +7,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::Value;
 use service::door::Refusal as DoorRefusal;
+use service::http::ApiError;
 
 use crate::chunked::BadChunk;
 use crate::limits::HEADERS_MAX;
@@ -120,21 +121,23 @@ impl ProxyError {
     }
 
     pub(crate) fn body(&self) -> Value {
-        let detail = self.to_string();
+        let error = ApiError::new(self.status(), self.to_string());
         match self {
             Self::BrokenOff {
                 outcome_unknown: true, ..
             }
             | Self::Timeout {
                 outcome_unknown: true, ..
-            } => json!({ "detail": detail, "outcome": "unknown" }),
-            _ => json!({ "detail": detail }),
+            } => error.with_unknown_outcome().body(),
+            _ => error.body(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::rate_limit::Scope;
 
