@@ -14,7 +14,7 @@ use kv_client::{KvError, Swap};
 use service::http::ApiError;
 
 use crate::app::App;
-use crate::error::api_error;
+use crate::error::{api_error, conflict, outcome_unknown};
 use crate::listing::no_delivery;
 use crate::retry::Budget;
 use crate::traces::context_of;
@@ -37,7 +37,7 @@ pub(crate) async fn cancel(app: &App, id: &str) -> Result<Delivery, ApiError> {
                 "it is not known whether delivery {id} was cancelled ({}); ask again",
                 failure.error
             );
-            return Err(ApiError::outcome_unknown(detail).with("id", id).retry_after_sec(1));
+            return Err(outcome_unknown(id, detail));
         }
         Err(failure) => return Err(api_error(&failure.error)),
     };
@@ -79,10 +79,7 @@ async fn cancel_record(app: &App, id: &str) -> Result<Result<Delivery, ApiError>
     }
     let cancelled = match record.cancel(app.now()) {
         Ok(cancelled) => cancelled,
-        Err(error) => {
-            let status = record.status.name();
-            return Ok(Err(ApiError::conflict(error.to_string()).with("status", status)));
-        }
+        Err(error) => return Ok(Err(conflict(record.status, error.to_string()))),
     };
     match app.kv.cas_version(&key, version.as_ref(), &cancelled, None).await? {
         Swap::Done(_) => Ok(Ok(cancelled)),

@@ -14,10 +14,7 @@
 //! - `index`, `hints`, `status`, `idempotency`: background loops
 //! - `feed`: `GET /events`; `playback`: `GET /playback`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
 //! - `history`: archives and removes ended orders
-//! - `page`: the dashboard's files; `openapi`: the description of the API
-
-// For `json!` with all fields of an order, in `openapi`.
-#![recursion_limit = "256"]
+//! - `page`: the dashboard's files; `openapi`: the API's document, and the page `/docs`
 
 mod app;
 mod cancel;
@@ -51,6 +48,7 @@ mod traces;
 mod visibility;
 mod zones;
 
+pub use cluster::{ChaosService, ChaosServices};
 pub use config::Config;
 pub use history::HistoryArgs;
 pub use run::{run, run_switches, run_with_rabbit};

@@ -2,17 +2,18 @@
 //!
 //! Records are returned as they are stored, including fields that this code does not know.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use domain::delivery::DeliveryStatus;
-use domain::drone::number_of;
+use domain::drone::{Drone, number_of};
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, OPEN_PREFIX};
 use domain::zones::ZonesConfig;
 use kv_api::RawValue;
 use kv_client::{Kv, KvError, OpResult, Versioned, op};
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -23,14 +24,14 @@ use crate::coalesce::Coalesced;
 use crate::error::api_error;
 use crate::history::Archive;
 use crate::retry::Budget;
-use crate::zones::{Zones, with_zone};
+use crate::zones::{Zones, zone_of};
 
 /// Deliveries a list holds when no limit is asked for.
-pub(crate) const LIMIT_DEFAULT: usize = 30;
+const LIMIT_DEFAULT: usize = 30;
 /// Most deliveries a list holds.
-pub(crate) const LIMIT_MAX: usize = 1_000;
+const LIMIT_MAX: usize = 1_000;
 /// Longest `after`, in characters; an id has 36.
-pub(crate) const AFTER_MAX: usize = 64;
+const AFTER_MAX: usize = 64;
 /// Reads of the fleet start at least this far apart. Reads of deliveries may follow each other sooner while
 /// the KV answers quickly.
 const READ_INTERVAL: Duration = Duration::from_millis(50);
@@ -46,11 +47,17 @@ const CURSOR_CHARS: usize = 28;
 /// Records per page of a filtered list.
 const FILTER_PAGE: usize = 500;
 
-/// Query of `GET /deliveries`.
-#[derive(Debug, Default, Deserialize)]
+/// Query of `GET /deliveries`. The values are parsed later, for errors that say what is expected.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 pub(crate) struct ListQuery {
+    /// The largest number of deliveries to return.
+    #[schemars(with = "Option<usize>", range(min = 1, max = LIMIT_MAX), extend("default" = LIMIT_DEFAULT))]
     limit: Option<String>,
+    /// Only deliveries with this status. A filtered page may be short, even empty, and still have a `next`.
+    #[schemars(with = "Option<DeliveryStatus>")]
     status: Option<String>,
+    /// The `next` of the previous page.
+    #[schemars(length(max = AFTER_MAX))]
     after: Option<String>,
 }
 
@@ -70,16 +77,50 @@ pub(crate) struct DroneList {
     /// The answer's body.
     pub(crate) body: Bytes,
     /// Number of drones by status.
-    pub(crate) by_status: HashMap<String, usize>,
+    pub(crate) by_status: BTreeMap<String, usize>,
 }
 
-#[derive(Serialize)]
-struct ListBody<'a, T> {
+/// A page of deliveries, newest first.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Deliveries")]
+pub(crate) struct Deliveries<'a, T> {
+    /// The number of items on this page.
     count: usize,
     items: &'a [T],
-    /// Pass it as `after` to get older ones; null at the end.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<Option<&'a str>>,
+    /// Pass it as `after` to get older deliveries; null on the last page.
+    next: Option<&'a str>,
+}
+
+/// All drones, ordered by their numbers.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Drones {
+    count: usize,
+    items: Vec<ZonedDrone>,
+}
+
+// Users' own drones write their records themselves, and may leave fields out.
+/// A drone's record as it is stored, and its zone.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Drone", extend("required" = ["id", "status", "zone"]))]
+pub(crate) struct ZonedDrone {
+    #[serde(flatten)]
+    #[schemars(with = "Drone")]
+    record: Map<String, Value>,
+    /// The zone that it is in; null outside the served area.
+    zone: Option<String>,
+}
+
+impl ZonedDrone {
+    fn new(mut record: Map<String, Value>, zones: &ZonesConfig) -> Self {
+        record.remove("zone");
+        let zone = zone_of(&record, zones);
+        Self { record, zone }
+    }
+
+    /// A field of the record, if it is a string.
+    pub(crate) fn text(&self, field: &str) -> Option<&str> {
+        self.record.get(field)?.as_str()
+    }
 }
 
 impl Listing {
@@ -118,19 +159,19 @@ impl Listing {
                 .filter(|limit| (1..=LIMIT_MAX).contains(limit))
                 .ok_or_else(|| {
                     let detail = format!("limit: got {text:?}; expected a whole number from 1 to {LIMIT_MAX}");
-                    ApiError::invalid(detail).with("field", "limit")
+                    ApiError::invalid(detail).with_field("limit")
                 })?,
         };
         if let Some(after) = &query.after
             && after.chars().count() > AFTER_MAX
         {
             let detail = format!("after: expected the `next` of a list, at most {AFTER_MAX} characters");
-            return Err(ApiError::invalid(detail).with("field", "after"));
+            return Err(ApiError::invalid(detail).with_field("after"));
         }
         let named = |name: &str| {
             DeliveryStatus::from_name(name).ok_or_else(|| {
                 let names = DeliveryStatus::ALL.map(DeliveryStatus::name).join(", ");
-                ApiError::invalid(format!("status: got {name:?}; expected one of {names}")).with("field", "status")
+                ApiError::invalid(format!("status: got {name:?}; expected one of {names}")).with_field("status")
             })
         };
         let status = query.status.as_deref().map(named).transpose()?;
@@ -182,11 +223,11 @@ impl Listing {
     ///
     /// # Errors
     /// 404, 503.
-    pub(crate) async fn drone(&self, id: &str) -> Result<Value, ApiError> {
+    pub(crate) async fn drone(&self, id: &str) -> Result<ZonedDrone, ApiError> {
         let key = keys::drone(id);
         let found = read(|| self.kv.get::<Map<String, Value>>(&key)).await?;
         let found = found.ok_or_else(no_drone)?;
-        Ok(Value::Object(with_zone(found.value, &self.zones.known())))
+        Ok(ZonedDrone::new(found.value, &self.zones.known()))
     }
 }
 
@@ -220,7 +261,7 @@ async fn newest(kv: &Kv, after: Option<&str>, limit: usize) -> Result<Bytes, KvE
         .await?;
     let next = page.next.clone();
     let items: Vec<_> = page.into_good().map(|item| item.value).collect();
-    body(&items, Some(next.as_deref().and_then(keys::delivery_id)))
+    page_body(&items, next.as_deref().and_then(keys::delivery_id))
 }
 
 /// Finds open deliveries through the `open:` entries, which are few, and all others by scanning the records.
@@ -256,7 +297,7 @@ async fn filtered(
             items.push(record);
             if items.len() == limit {
                 // There may be more: the next list continues after the last one shown.
-                return body(&items, Some(keys::delivery_id(&key)));
+                return page_body(&items, keys::delivery_id(&key));
             }
         }
         if after.is_none() {
@@ -266,7 +307,7 @@ async fn filtered(
     let next = after.as_deref().and_then(|key| key.strip_prefix(prefix));
     // The cursor may be the id of another tenant's order, so a tenant gets it truncated.
     let next = next.map(|id| id.get(..CURSOR_CHARS).filter(|_| tenant.is_some()).unwrap_or(id));
-    body(&items, Some(next))
+    page_body(&items, next)
 }
 
 /// The values of those keys that exist.
@@ -281,32 +322,32 @@ pub(crate) async fn get_all(kv: &Kv, keys: Vec<String>) -> Result<Vec<(String, V
 
 async fn all_drones(kv: &Kv, zones: &ZonesConfig) -> Result<Arc<DroneList>, KvError> {
     let page = kv.scan_all::<Map<String, Value>>(DRONE_PREFIX, DRONES_MAX).await?;
-    let mut drones: Vec<_> = page.into_good().map(|item| with_zone(item.value, zones)).collect();
+    let mut drones: Vec<_> = page
+        .into_good()
+        .map(|item| ZonedDrone::new(item.value, zones))
+        .collect();
     drones.sort_by_cached_key(|drone| {
-        let id = drone.get("id").and_then(Value::as_str).unwrap_or_default();
+        let id = drone.text("id").unwrap_or_default();
         (number_of(id).unwrap_or(u32::MAX), id.to_owned())
     });
-    let mut by_status = HashMap::new();
-    for status in drones
-        .iter()
-        .filter_map(|drone| drone.get("status").and_then(Value::as_str))
-    {
+    let mut by_status = BTreeMap::new();
+    for status in drones.iter().filter_map(|drone| drone.text("status")) {
         *by_status.entry(status.to_owned()).or_default() += 1;
     }
-    Ok(Arc::new(DroneList {
-        body: body(&drones, None)?,
-        by_status,
-    }))
+    let (count, items) = (drones.len(), drones);
+    let body = json_body(&Drones { count, items })?;
+    Ok(Arc::new(DroneList { body, by_status }))
 }
 
-fn body<T: Serialize>(items: &[T], next: Option<Option<&str>>) -> Result<Bytes, KvError> {
-    serde_json::to_vec(&ListBody {
-        count: items.len(),
-        items,
-        next,
-    })
-    .map(Bytes::from)
-    .map_err(|error| KvError::Decode {
-        detail: format!("a list cannot be written as JSON: {error}"),
-    })
+fn page_body<T: Serialize>(items: &[T], next: Option<&str>) -> Result<Bytes, KvError> {
+    let count = items.len();
+    json_body(&Deliveries { count, items, next })
+}
+
+fn json_body(list: &impl Serialize) -> Result<Bytes, KvError> {
+    serde_json::to_vec(list)
+        .map(Bytes::from)
+        .map_err(|error| KvError::Decode {
+            detail: format!("a list cannot be written as JSON: {error}"),
+        })
 }

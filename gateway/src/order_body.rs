@@ -36,7 +36,7 @@ pub(crate) fn parse_order(body: &[u8], warnings: &Warnings) -> Result<NewOrder, 
             "reference is ignored: got {got}; expected a text or a number of at most {REFERENCE_MAX_BYTES} bytes"
         ));
     }
-    NewOrder::parse(&value).map_err(|error| ApiError::invalid(error.to_string()).with("field", error.field))
+    NewOrder::parse(&value).map_err(|error| ApiError::invalid(error.to_string()).with_field(error.field))
 }
 
 /// The order in one fixed form, whatever the spelling of its JSON: `80` equals `80.0`, and `0` equals `-0`.

@@ -136,12 +136,9 @@ impl Pages {
             ),
         };
         let meta = if needs_login { meta + LOGIN } else { meta };
-        let page = |name: &str| Page {
-            asset: Asset::new(
-                media_type(name),
-                String::from_utf8_lossy(&ASSETS.files[name].plain).replace(NO_TILES, &meta),
-            ),
-            policy: policy.clone(),
+        let page = |name: &str| {
+            let html = String::from_utf8_lossy(&ASSETS.files[name].plain).replace(NO_TILES, &meta);
+            Page::new(html, policy.clone())
         };
         Ok(Self {
             dashboard: page("index.html"),
@@ -150,7 +147,7 @@ impl Pages {
     }
 }
 
-/// One of the [`Pages`].
+/// An HTML page.
 #[derive(Clone)]
 pub(crate) struct Page {
     asset: Asset,
@@ -159,14 +156,19 @@ pub(crate) struct Page {
 }
 
 impl Page {
+    pub(crate) fn new(html: String, policy: HeaderValue) -> Self {
+        let asset = Asset::new(media_type(".html"), html);
+        Self { asset, policy }
+    }
+
     /// The page, or 304 when the browser has it already.
     pub(crate) fn answer(&self, request: &HeaderMap) -> Response {
         respond(&self.asset, request, ASK, self.policy.clone())
     }
 }
 
-/// Escapes text for an attribute in double quotes.
-fn escaped(text: &str) -> String {
+/// Escapes text for an element, or for an attribute in double quotes.
+pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;")
 }
 

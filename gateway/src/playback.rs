@@ -12,6 +12,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value};
 use service::http::ApiError;
@@ -28,13 +29,13 @@ const DRONES_PER_SEC: usize = 250;
 /// Most bytes of compressed frames. Only records with very long texts reach it; then the recording is shorter.
 const BYTES_MAX: usize = 32 << 20;
 /// Most frames in one answer.
-pub(crate) const ANSWER_FRAMES_MAX: usize = 30;
+const ANSWER_FRAMES_MAX: usize = 30;
 /// A movement needs two frames. The third lets the page fetch ahead while it plays.
 const ANSWER_FRAMES_MIN: usize = 3;
 /// An answer takes no further frame beyond this size, once it has [`ANSWER_FRAMES_MIN`].
 const ANSWER_BYTES: usize = 512 << 10;
 /// The fields of a drone that the page shows.
-pub(crate) const DRONE_FIELDS: [&str; 10] = [
+const DRONE_FIELDS: [&str; 10] = [
     "id",
     "type",
     "status",
@@ -48,9 +49,34 @@ pub(crate) const DRONE_FIELDS: [&str; 10] = [
 ];
 
 /// Query of `GET /playback`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 pub(crate) struct PlaybackQuery {
+    /// The moment, in Unix seconds. The default is the oldest recorded one.
+    #[schemars(with = "Option<f64>")]
     at: Option<String>,
+}
+
+// `Recording` stores the JSON of each frame, and joins the texts into this shape.
+/// A part of the recording.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "describes the API")]
+pub(crate) struct Playback {
+    /// Oldest first.
+    #[schemars(length(max = ANSWER_FRAMES_MAX))]
+    frames: Vec<PlaybackFrame>,
+}
+
+/// The fleet and the counts of deliveries at one moment.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "describes the API")]
+struct PlaybackFrame {
+    /// When it was recorded, Unix seconds.
+    at: f64,
+    /// The time until the next frame is due.
+    every_sec: f64,
+    deliveries: Counts,
+    #[schemars(description = format!("Each drone with `{}`, if its record has them.", DRONE_FIELDS.join("`, `")))]
+    drones: Vec<Map<String, Value>>,
 }
 
 impl PlaybackQuery {
@@ -62,7 +88,7 @@ impl PlaybackQuery {
         let Some(text) = &self.at else { return Ok(0.0) };
         let at = text.parse().ok().filter(|at: &f64| at.is_finite());
         at.ok_or_else(|| {
-            ApiError::invalid(format!("at: got {text:?}; expected a time in Unix seconds")).with("field", "at")
+            ApiError::invalid(format!("at: got {text:?}; expected a time in Unix seconds")).with_field("at")
         })
     }
 }

@@ -1,5 +1,6 @@
 //! The routes, and the translation between HTTP and the rest of the gateway.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,22 +10,30 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Redirect, Response};
 use bytes::Bytes;
 use domain::delivery::Delivery;
+use domain::geo::Point;
+use domain::order::NewOrder;
+use domain::zones::ZonesConfig;
 use futures_util::StreamExt;
 use http::header::{CONTENT_TYPE, LOCATION};
-use http::{HeaderMap, HeaderValue, StatusCode};
-use serde::Serialize;
-use serde_json::{Value, json};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use service::auth::{Principal, Right};
-use service::http::{ApiError, FixedBody, Json, Path, Query, Routes, Warnings, body_text, detached, health, packed};
+use service::http::openapi::SERVICE_TAG;
+use service::http::route::{self, Route, delete, get, post};
+use service::http::{ApiError, FixedBody, Json, Path, Query, Routes, Warnings, body_text, detached, packed};
 use tokio::time::timeout;
 
 use crate::app::App;
-use crate::feed::EventsQuery;
-use crate::listing::ListQuery;
+use crate::feed::{EventsQuery, LatencySummary};
+use crate::listing::{Deliveries, Drones, ListQuery, ZonedDrone};
 use crate::order_body::parse_order;
-use crate::playback::PlaybackQuery;
+use crate::playback::{Playback, PlaybackQuery};
 use crate::sender::Sender;
-use crate::submit::idempotency_key;
+use crate::stats::Counts;
+use crate::status::ReceivedEvent;
+use crate::submit::{IDEMPOTENCY_KEY_NAME, IdempotencyKey, idempotency_key};
 use crate::{cancel, feed, openapi, page, submit, visibility};
 
 /// Largest order, in bytes. A typical one has about 150.
@@ -36,8 +45,40 @@ const DISCARD_MAX_BYTES: usize = 8 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Events in the answer of `/stats`.
 const RECENT_SHOWN: usize = 20;
+/// The id in the document's examples.
+const EXAMPLE_ID: &str = "01a1fcdb-cf0a-747f-8ff7-325d53dafb5d";
 
 type Shared = State<Arc<App>>;
+
+/// A response that is a stored record. Clients compare and copy these, so warnings go into the headers alone.
+type Record<T> = (Extension<FixedBody>, Json<T>);
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
+struct Id(#[schemars(length(max = 200))] String);
+
+/// A parcel's route around the no-fly zones.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Route")]
+struct DeliveryRoute {
+    /// Its length in kilometres.
+    km: f64,
+    /// The origin, the turning points, and the destination.
+    points: Vec<Point>,
+}
+
+/// Counts, latencies and recent events.
+#[derive(Serialize, JsonSchema)]
+struct Stats {
+    /// The gateway's time, Unix seconds.
+    now: f64,
+    deliveries: Counts,
+    latency: LatencySummary,
+    /// The number of drones by status.
+    fleet: BTreeMap<String, usize>,
+    /// Newest first.
+    recent_events: Vec<ReceivedEvent>,
+}
 
 /// The gateway's own routes.
 pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
@@ -46,27 +87,106 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
     let versioned = async |Path((version, file)): Path<(String, String)>, headers: HeaderMap| {
         page::versioned(&version, &file, &headers)
     };
+    let track = get("/track/{id}", Right::Public, serve(pages.tracking))
+        .doc("trackDelivery", "Show a delivery to its customer")
+        .description("The page itself reports an unknown `id`.")
+        .content(
+            200,
+            "text/html",
+            "A page with the status, a map and the estimated time of arrival",
+        )
+        .errors(&[404]);
+    let service = [
+        route::health("/health"),
+        route::document("/openapi.json", openapi::DOCUMENT),
+        get("/docs", Right::Public, openapi::docs)
+            .doc("getDocs", "Show the reference of all four APIs")
+            .content(200, "text/html", "A page"),
+    ];
     Routes::new()
         .get("/", Right::Public, async || Redirect::temporary("/dashboard"))
         .get("/dashboard", Right::Public, serve(pages.dashboard))
-        .get("/track/{id}", Right::Public, serve(pages.tracking))
         .get("/dashboard/", Right::Public, async || Redirect::permanent("/dashboard"))
         .get("/dashboard/{file}", Right::Public, file)
         .get("/dashboard/{version}/{file}", Right::Public, versioned)
-        .get("/health", Right::Public, health)
-        .get("/zones", Right::ReadOne, zones)
-        .get("/deliveries", Right::ReadOwn, list_deliveries)
-        .post("/deliveries", Right::Order, create_delivery)
-        .get("/deliveries/{id}", Right::ReadOne, get_delivery)
-        .delete("/deliveries/{id}", Right::ChangeOwn, cancel_delivery)
-        .get("/deliveries/{id}/route", Right::ReadOne, delivery_route)
-        .get("/drones", Right::View, list_drones)
-        .get("/drones/{id}", Right::ReadOne, get_drone)
-        .get("/stats", Right::View, show_stats)
-        .get("/events", Right::ReadOwn, events)
-        .get("/playback", Right::View, playback)
-        .get("/openapi.json", Right::Public, openapi::openapi)
-        .get("/docs", Right::Public, openapi::docs)
+        .hidden()
+        .group("deliveries", delivery_routes().into_iter().chain([track]))
+        .group("fleet", fleet_routes())
+        .group("watching", watching_routes())
+        .group(SERVICE_TAG, service)
+}
+
+fn delivery_routes() -> [Route<Arc<App>>; 5] {
+    [
+        get("/deliveries", Right::ReadOwn, list_deliveries)
+            .doc("listDeliveries", "List deliveries, newest first")
+            .response::<Deliveries<'_, Delivery>>(200, "One page")
+            .errors(&[422]),
+        post("/deliveries", Right::Order, create_delivery)
+            .doc("createDelivery", "Order a delivery")
+            .header::<IdempotencyKey>(
+                IDEMPOTENCY_KEY_NAME,
+                "Makes the request safe to retry. The first order with a key gets 201, and a repetition within a day gets 200 \
+                 and the same id. A different order with the same key gets 422",
+            )
+            .request::<NewOrder>()
+            .returns(201, "Stored on two nodes. It will end as delivered, failed or cancelled")
+            .returns(200, "The current record of the earlier order with this key")
+            .response_header(201, "Location", "The path of the delivery")
+            .response_header(200, "Location", "The path of the delivery")
+            .errors(&[422]),
+        get("/deliveries/{id}", Right::ReadOne, get_delivery)
+            .doc("getDelivery", "Get a delivery")
+            .example("id", EXAMPLE_ID)
+            .response::<Delivery>(200, "Its record")
+            .errors(&[404, 422]),
+        delete("/deliveries/{id}", Right::ChangeOwn, cancel_delivery)
+            .doc("cancelDelivery", "Cancel a delivery before its pick-up")
+            .example("id", EXAMPLE_ID)
+            .returns(200, "Cancelled, by this request or an earlier one. Its drone is free")
+            .errors(&[404, 409, 422]),
+        get("/deliveries/{id}/route", Right::ReadOne, delivery_route)
+            .doc("getRoute", "Get a parcel's route")
+            .example("id", EXAMPLE_ID)
+            .returns(200, "The route around the current no-fly zones")
+            .errors(&[404, 422]),
+    ]
+}
+
+fn fleet_routes() -> [Route<Arc<App>>; 3] {
+    [
+        get("/zones", Right::ReadOne, zones).doc("getZones", "Get the grid of zones and the no-fly zones"),
+        get("/drones", Right::View, list_drones)
+            .doc("listDrones", "List all drones")
+            .response::<Drones>(200, "The fleet"),
+        get("/drones/{id}", Right::ReadOne, get_drone)
+            .doc("getDrone", "Get a drone")
+            .example("id", "drone-1")
+            .errors(&[404, 422]),
+    ]
+}
+
+fn watching_routes() -> [Route<Arc<App>>; 3] {
+    [
+        get("/stats", Right::View, show_stats).doc("getStats", "Get counts, latencies and recent events"),
+        get("/events", Right::ReadOwn, events)
+            .doc("getEvents", "Stream changes of drones, deliveries and the cluster")
+            .header::<String>(
+                "Last-Event-ID",
+                "The id of the last event received. The stream resumes after it, or begins with a snapshot",
+            )
+            .content(
+                200,
+                "text/event-stream",
+                "Server-Sent Events: `snapshot` (`at`, `drones`, `deliveries`, `cluster`), then `drones` and `deliveries` \
+                 (`at`, `items`) and `cluster`",
+            )
+            .errors(&[422]),
+        get("/playback", Right::View, playback)
+            .doc("getPlayback", "Get the fleet and the counts at a moment of the last 15 minutes")
+            .response::<Playback>(200, "The frame of that moment, or else the oldest, and some that follow")
+            .errors(&[422]),
+    ]
 }
 
 async fn create_delivery(
@@ -75,7 +195,7 @@ async fn create_delivery(
     warnings: Warnings,
     headers: HeaderMap,
     body: Body,
-) -> Result<Response, ApiError> {
+) -> Result<(StatusCode, [(HeaderName, HeaderValue); 1], Record<Delivery>), ApiError> {
     let checked = async {
         let key = idempotency_key(&headers)?;
         let body = read_body(body).await?;
@@ -99,7 +219,7 @@ async fn create_delivery(
     };
     let location = HeaderValue::try_from(format!("/deliveries/{}", accepted.record.id))
         .map_err(|_| ApiError::internal(format!("the stored id {:?} is not one of ours", accepted.record.id)))?;
-    Ok((status, [(LOCATION, location)], record(accepted.record)).into_response())
+    Ok((status, [(LOCATION, location)], record(accepted.record)))
 }
 
 async fn read_body(body: Body) -> Result<Vec<u8>, ApiError> {
@@ -141,16 +261,16 @@ async fn list_deliveries(
         .map(ready_json)
 }
 
-async fn get_delivery(State(app): Shared, principal: Principal, Path(id): Path<String>) -> Result<Response, ApiError> {
-    visibility::delivery(&app.listing, &principal, &id).await.map(record)
+async fn get_delivery(State(app): Shared, principal: Principal, Path(Id(id)): Path<Id>) -> Result<Response, ApiError> {
+    let stored = visibility::delivery(&app.listing, &principal, &id).await?;
+    Ok(record(stored).into_response())
 }
 
-/// The parcel's way round the no-fly zones as they are now.
 async fn delivery_route(
     State(app): Shared,
     principal: Principal,
-    Path(id): Path<String>,
-) -> Result<Json<Value>, ApiError> {
+    Path(Id(id)): Path<Id>,
+) -> Result<Json<DeliveryRoute>, ApiError> {
     let record = visibility::delivery(&app.listing, &principal, &id).await?;
     let Delivery {
         origin, destination, ..
@@ -158,14 +278,14 @@ async fn delivery_route(
         .map_err(|error| ApiError::internal(format!("the record of delivery {id} cannot be read: {error}")))?;
     let way = app.zones.known().no_fly.way(origin, destination);
     let points = [&[origin], way.bends(), &[destination]].concat();
-    Ok(Json(json!({"km": way.km(), "points": points})))
+    Ok(Json(DeliveryRoute { km: way.km(), points }))
 }
 
 async fn cancel_delivery(
     State(app): Shared,
     principal: Principal,
-    Path(id): Path<String>,
-) -> Result<Response, ApiError> {
+    Path(Id(id)): Path<Id>,
+) -> Result<Record<Delivery>, ApiError> {
     visibility::check_cancellation(&app.listing, &principal, &id).await?;
     detached(async move { cancel::cancel(&app, &id).await })
         .await
@@ -176,26 +296,30 @@ async fn list_drones(State(app): Shared) -> Result<Response, ApiError> {
     app.listing.drones().await.map(|drones| ready_json(drones.body.clone()))
 }
 
-async fn get_drone(State(app): Shared, principal: Principal, Path(id): Path<String>) -> Result<Response, ApiError> {
+async fn get_drone(
+    State(app): Shared,
+    principal: Principal,
+    Path(Id(id)): Path<Id>,
+) -> Result<Record<ZonedDrone>, ApiError> {
     visibility::drone(&app.listing, &principal, &id).await.map(record)
 }
 
-async fn zones(State(app): Shared) -> Result<Response, ApiError> {
+async fn zones(State(app): Shared) -> Result<Record<Arc<ZonesConfig>>, ApiError> {
     detached(async move { app.zones.load().await.map_err(|error| crate::error::api_error(&error)) })
         .await
-        .map(|zones| record(&*zones))
+        .map(record)
 }
 
-async fn show_stats(State(app): Shared) -> Result<Json<Value>, ApiError> {
+async fn show_stats(State(app): Shared) -> Result<Json<Stats>, ApiError> {
     let (counts, drones) = tokio::try_join!(app.stats.counts(), app.listing.drones())?;
     let now = app.now();
-    Ok(Json(json!({
-        "now": now,
-        "deliveries": counts,
-        "latency": app.feed.latencies(now),
-        "fleet": drones.by_status,
-        "recent_events": app.recent.newest(RECENT_SHOWN),
-    })))
+    Ok(Json(Stats {
+        now,
+        deliveries: counts,
+        latency: app.feed.latencies(now),
+        fleet: drones.by_status.clone(),
+        recent_events: app.recent.newest(RECENT_SHOWN),
+    }))
 }
 
 async fn events(
@@ -214,12 +338,11 @@ async fn playback(State(app): Shared, Query(query): Query<PlaybackQuery>) -> Res
         .map_err(|error| ApiError::internal(format!("the recording cannot be read: {error}")))
 }
 
-/// A response that is a stored record. Clients compare and copy these, so warnings go into the headers alone.
-fn record(record: impl Serialize) -> Response {
-    (Extension(FixedBody), Json(record)).into_response()
+fn record<T>(record: T) -> Record<T> {
+    (Extension(FixedBody), Json(record))
 }
 
-/// A response whose body is JSON text already.
+/// A response whose body is JSON text already, because it is shared or stored. Its route names the type.
 fn ready_json(body: Bytes) -> Response {
     ([(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body).into_response()
 }

@@ -39,7 +39,7 @@ impl Sender {
                     let expected =
                         format!("1 to {CHAIN_MAX_BYTES} letters, digits, dots and dashes, as a workflow sent them");
                     ApiError::invalid(format!("{CHAIN_HEADER}: got {value:?}; expected {expected}"))
-                        .with("field", CHAIN_HEADER.as_str())
+                        .with_field(CHAIN_HEADER.as_str())
                 })?;
                 Some(chain.to_owned())
             }

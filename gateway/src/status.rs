@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bus::{Bus, Topic};
 use domain::events::DeliveryStatusChanged;
+use schemars::JsonSchema;
 use serde::Serialize;
 use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::counter::Counter;
@@ -23,10 +24,10 @@ const PREFETCH: u16 = 64;
 /// Pause before subscribing again, should the bus have ended a subscription.
 const RESUBSCRIBE_PAUSE: Duration = Duration::from_secs(1);
 
-/// An event and when it arrived here.
-#[derive(Debug, Clone, Serialize)]
+/// A change of a delivery, as the dispatcher announced it.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub(crate) struct ReceivedEvent {
-    /// Unix seconds.
+    /// When the gateway received it, Unix seconds.
     pub(crate) at: f64,
     /// The announcement.
     #[serde(flatten)]

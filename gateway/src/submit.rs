@@ -26,15 +26,17 @@ use domain::delivery::{Delivery, OpenEntry};
 use domain::events::DeliveryRequest;
 use domain::keys;
 use domain::order::NewOrder;
+use error::Outcome;
 use futures_util::future::BoxFuture;
 use http::HeaderMap;
 use kv_client::{BatchOp, KvError, OpResult, Put, Swap, Version, Versioned, op};
+use schemars::JsonSchema;
 use service::auth::{DEFAULT_TENANT, TENANT_FIELD};
 use service::http::ApiError;
 use uuid::Uuid;
 
 use crate::app::App;
-use crate::error::api_error;
+use crate::error::{api_error, outcome_unknown};
 use crate::hash::stable_hash;
 use crate::idempotency::{self, IdempotencyEntry};
 use crate::order_body::canonical;
@@ -45,11 +47,17 @@ use crate::traces::on_behalf;
 /// The header that makes an order safe to send again.
 pub(crate) const IDEMPOTENCY_KEY_NAME: &str = "Idempotency-Key";
 /// Longest idempotency key, in bytes.
-pub(crate) const IDEMPOTENCY_KEY_MAX_BYTES: usize = 255;
+const IDEMPOTENCY_KEY_MAX_BYTES: usize = 255;
 
 /// How many times a request tries to claim a key whose entry keeps changing. An entry changes only when it is
 /// created, replaced after its day, or removed.
 const CLAIMS_MAX: u32 = 3;
+
+/// The value of the header. The document allows only the characters that every HTTP client can send.
+#[derive(Debug, JsonSchema)]
+pub(crate) struct IdempotencyKey(
+    #[schemars(length(min = 1, max = IDEMPOTENCY_KEY_MAX_BYTES), pattern("^[!-~]+$"))] String,
+);
 
 /// An accepted order.
 #[derive(Debug)]
@@ -91,7 +99,7 @@ enum StoreOutcome {
 ///
 /// # Errors
 /// 422 naming the header.
-pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
+pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, ApiError> {
     let Some(value) = headers.get(IDEMPOTENCY_KEY_NAME) else {
         return Ok(None);
     };
@@ -99,13 +107,13 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Api
         ApiError::invalid(format!(
             "Idempotency-Key: {problem}; expected 1 to {IDEMPOTENCY_KEY_MAX_BYTES} bytes of UTF-8"
         ))
-        .with("field", "Idempotency-Key")
+        .with_field("Idempotency-Key")
     };
     match std::str::from_utf8(value.as_bytes()).map(str::trim) {
         Err(_) => Err(invalid("it is not UTF-8".to_owned())),
         Ok("") => Err(invalid("it is empty".to_owned())),
         Ok(key) if key.len() > IDEMPOTENCY_KEY_MAX_BYTES => Err(invalid(format!("it has {} bytes", key.len()))),
-        Ok(key) => Ok(Some(key.to_owned())),
+        Ok(key) => Ok(Some(IdempotencyKey(key.to_owned()))),
     }
 }
 
@@ -119,14 +127,14 @@ pub(crate) async fn submit(
     app: &App,
     sender: &Sender,
     order: &NewOrder,
-    key: Option<String>,
+    key: Option<IdempotencyKey>,
 ) -> Result<Accepted, ApiError> {
-    let result = submit_where_allowed(app, sender, order, key).await;
+    let result = submit_where_allowed(app, sender, order, key.map(|key| key.0)).await;
     match &result {
         Ok(accepted) if accepted.first => app.counters.created.inc(),
         Ok(_) => app.counters.repeated.inc(),
         Err(error) if error.status == 422 => app.counters.refused.inc(),
-        Err(error) if error.body().get("outcome").is_some() => app.counters.unknown.inc(),
+        Err(error) if error.outcome() == Outcome::Unknown => app.counters.unknown.inc(),
         Err(_) => app.counters.unavailable.inc(),
     };
     result
@@ -164,7 +172,7 @@ async fn submit_where_allowed(
         // A repeat of an order that was accepted before the zone existed still gets its original answer.
         && valid_entry(app, budget, key.as_deref()).await?.is_none()
     {
-        return Err(ApiError::invalid(error.to_string()).with("field", error.field));
+        return Err(ApiError::invalid(error.to_string()).with_field(error.field));
     }
     let id = Uuid::now_v7().to_string();
     match key {
@@ -272,7 +280,7 @@ async fn claim(
                 return Err(ApiError::invalid(
                     "Idempotency-Key: this key was used for an order with another body; expected the same body or a new key",
                 )
-                .with("field", "Idempotency-Key"));
+                .with_field("Idempotency-Key"));
             }
             None => expected = None,
         }
@@ -414,12 +422,11 @@ fn not_stored(id: &str, failure: &RetryError, has_key: bool) -> ApiError {
     } else {
         "send orders with an Idempotency-Key, which makes it safe to repeat them"
     };
-    ApiError::outcome_unknown(format!(
+    let detail = format!(
         "it is not known whether order {id} was stored ({}); ask GET /deliveries/{id}, or {again}",
         failure.error
-    ))
-    .with("id", id)
-    .retry_after_sec(1)
+    );
+    outcome_unknown(id, detail)
 }
 
 impl StoreOutcome {

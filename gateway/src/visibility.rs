@@ -5,7 +5,7 @@ use serde_json::Value;
 use service::auth::{Principal, Right, belongs_to};
 use service::http::ApiError;
 
-use crate::listing::{Listing, no_delivery, no_drone};
+use crate::listing::{Listing, ZonedDrone, no_delivery, no_drone};
 
 /// The tenant to whose orders lists and events are limited; `None` for staff.
 pub(crate) fn only_tenant(principal: &Principal) -> Option<&str> {
@@ -32,12 +32,12 @@ pub(crate) async fn delivery(
 }
 
 /// A drone's record, if the sender may see it. A customer follows the drone while it has one of its orders.
-pub(crate) async fn drone(listing: &Listing, principal: &Principal, id: &str) -> Result<Value, ApiError> {
+pub(crate) async fn drone(listing: &Listing, principal: &Principal, id: &str) -> Result<ZonedDrone, ApiError> {
     let drone = listing.drone(id).await?;
     if principal.may(Right::View) || principal.is_drone(id) {
         return Ok(drone);
     }
-    let order = drone["current_delivery"].as_str().ok_or_else(no_drone)?;
+    let order = drone.text("current_delivery").ok_or_else(no_drone)?;
     match delivery(listing, principal, order).await {
         Ok(_) => Ok(drone),
         Err(error) if error.status.is_client_error() => Err(no_drone()),

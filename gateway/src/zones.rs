@@ -107,10 +107,13 @@ fn judge(found: Option<&(Value, Version)>) -> (Option<ZonesConfig>, Option<&Vers
     (zones, Some(version))
 }
 
-/// Adds the drone's zone to its record; null outside the served area.
+/// The name of the zone that a drone is in; `None` outside the served area.
+pub(crate) fn zone_of(drone: &Map<String, Value>, zones: &ZonesConfig) -> Option<String> {
+    zones.zone_name_of(Point::deserialize(drone.get("pos")?).ok()?)
+}
+
+/// Adds the drone's zone to its record.
 pub(crate) fn with_zone(mut drone: Map<String, Value>, zones: &ZonesConfig) -> Map<String, Value> {
-    let pos = drone.get("pos").and_then(|pos| Point::deserialize(pos).ok());
-    let zone = pos.and_then(|pos| zones.zone_name_of(pos));
-    drone.insert("zone".to_owned(), zone.map_or(Value::Null, Value::String));
+    drone.insert("zone".to_owned(), zone_of(&drone, zones).into());
     drone
 }

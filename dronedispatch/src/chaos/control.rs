@@ -13,14 +13,14 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use gateway::{ChaosService, ChaosServices};
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, StatusCode};
-use serde_json::{Value, json};
 use service::Shutdown;
 use service::http::{ApiError, Json, Limits, serve_router};
 use tokio::net::TcpListener;
 
-use super::switch::{Action, ActionError, Switch};
+use super::switch::{Action, ActionError, Mode, Switch};
 
 /// The switches of one system.
 pub type Switches = Arc<Vec<Arc<Switch>>>;
@@ -101,26 +101,28 @@ async fn admit(expected: Arc<str>, request: Request, next: Next) -> Response {
     }
 }
 
-fn row(switch: &Switch) -> Value {
-    json!({
-        "name": switch.name,
-        "kind": switch.kind,
-        "address": switch.addr.map(|addr| addr.to_string()),
-        "mode": switch.now(),
-        "wanted": switch.wanted(),
-        "actions": switch.actions,
-    })
+type Row = ChaosService<Mode, Action>;
+
+fn row(switch: &Switch) -> Row {
+    ChaosService {
+        name: switch.name.clone(),
+        kind: switch.kind,
+        address: switch.addr.map(|addr| addr.to_string()),
+        mode: switch.now(),
+        wanted: switch.wanted(),
+        actions: switch.actions.to_vec(),
+    }
 }
 
-async fn list(State(switches): State<Switches>) -> Json<Value> {
-    let rows: Vec<_> = switches.iter().map(|switch| row(switch)).collect();
-    Json(json!({ "services": rows }))
+async fn list(State(switches): State<Switches>) -> Json<ChaosServices<Row>> {
+    let services = switches.iter().map(|switch| row(switch)).collect();
+    Json(ChaosServices { services })
 }
 
 async fn act(
     State(switches): State<Switches>,
     Path((service, action)): Path<(String, String)>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<Row>, ApiError> {
     let switch = switches.iter().find(|switch| switch.name == service).ok_or_else(|| {
         let names: Vec<_> = switches.iter().map(|switch| switch.name.as_str()).collect();
         ApiError::not_found(format!(
@@ -146,7 +148,7 @@ async fn act(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chaos::{DRONE_ACTIONS, switch::Mode};
+    use crate::chaos::DRONE_ACTIONS;
 
     #[tokio::test]
     async fn only_who_knows_the_password_works_the_switches() {

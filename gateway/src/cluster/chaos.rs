@@ -1,19 +1,95 @@
 //! Failure injection: requests are forwarded to the demo's control port when `CHAOS_URL` is set, and answered
 //! 404 otherwise.
 
-use axum::extract::{Path, State};
+use axum::extract::rejection::PathRejection;
+use axum::extract::{FromRequestParts, Path, State};
 use axum::response::Response;
 use http::HeaderMap;
+use http::request::Parts;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use service::auth::Right;
 use service::http::ApiError;
+use service::http::route::{Input, Route, get, post};
 
 use super::{Shared, json_answer};
 
 /// Requests that inject a failure must have this header, so that nobody sends one by accident. `service::door` keeps
 /// out pages of other sites.
-pub(crate) const HEADER: &str = "x-chaos";
+const HEADER: &str = "x-chaos";
+/// The names of services and actions.
+const NAME_PATTERN: &str = "^[A-Za-z0-9_-]+$";
 
-/// `GET /chaos`: the services that can be broken, and their state.
-pub(super) async fn list(State(Shared { view, .. }): State<Shared>) -> Result<Response, ApiError> {
+// The control port has enums for `Mode` and `Action`. The gateway passes its responses on unread.
+/// A service into which failures can be injected.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct ChaosService<Mode = String, Action = String> {
+    /// Its name in `/chaos/{service}/{action}`.
+    #[schemars(example = "kvstore-1")]
+    pub name: String,
+    /// The kind of service, such as `kvstore` or `gateway`.
+    pub kind: &'static str,
+    /// The address that it listens on.
+    pub address: Option<String>,
+    /// Its current mode.
+    #[schemars(example = &"running")]
+    pub mode: Mode,
+    /// The requested mode, which it may not have reached yet.
+    pub wanted: Mode,
+    /// The actions that it supports.
+    pub actions: Vec<Action>,
+}
+
+/// The services into which failures can be injected.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Chaos")]
+pub struct ChaosServices<Service = ChaosService> {
+    /// All of them.
+    pub services: Vec<Service>,
+}
+
+/// The path of an injection. Its rejections are axum's, in plain text.
+#[derive(Deserialize, JsonSchema)]
+struct Injection {
+    #[schemars(pattern(NAME_PATTERN), example = "kvstore-1")]
+    service: String,
+    #[schemars(pattern(NAME_PATTERN), example = &"stop")]
+    action: String,
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Injection {
+    type Rejection = PathRejection;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, PathRejection> {
+        Path::from_request_parts(parts, state).await.map(|path| path.0)
+    }
+}
+
+impl Input for Injection {
+    fn describe<S>(route: Route<S>) -> Route<S> {
+        route.path::<Self>()
+    }
+}
+
+pub(super) fn routes() -> [Route<Shared>; 2] {
+    [
+        get("/chaos", Right::View, list)
+            .doc("listChaos", "List the services into which failures can be injected")
+            .description("404 unless the system runs with `CHAOS=1`.")
+            .response::<ChaosServices>(200, "The services and their modes")
+            .errors(&[404]),
+        post("/chaos/{service}/{action}", Right::Operate, act)
+            .doc(
+                "breakService",
+                "Inject a failure into a service, or restore the service",
+            )
+            .required_header::<String>(HEADER, "Any value. It prevents accidental requests")
+            .response::<ChaosService>(200, "The service and its mode")
+            .errors(&[404, 409, 422]),
+    ]
+}
+
+async fn list(State(Shared { view, .. }): State<Shared>) -> Result<Response, ApiError> {
     let url = view.chaos_url.as_ref().ok_or_else(off)?;
     let answer = view.foreign.get(&format!("{url}/chaos")).await;
     answer
@@ -21,10 +97,9 @@ pub(super) async fn list(State(Shared { view, .. }): State<Shared>) -> Result<Re
         .map_err(ApiError::unavailable)
 }
 
-/// `POST /chaos/{service}/{action}`
-pub(super) async fn act(
+async fn act(
     State(Shared { view, .. }): State<Shared>,
-    Path((service, action)): Path<(String, String)>,
+    Injection { service, action }: Injection,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let url = view.chaos_url.as_ref().ok_or_else(off)?;

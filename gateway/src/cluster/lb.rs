@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// Most gateways shown.
@@ -9,20 +10,26 @@ const BACKENDS_MAX: usize = 256;
 /// Prefix of lb's metrics about a single gateway.
 const BACKEND_PREFIX: &str = "lb_backend_";
 
-/// Counters since lb's start. Clients compute rates from differences.
-#[derive(Debug, Default, PartialEq, Serialize)]
+/// Counters since the load balancer's start. Clients compute rates from differences.
+#[derive(Debug, Default, PartialEq, Serialize, JsonSchema)]
+#[schemars(rename = "LbCounters")]
 pub(super) struct Figures {
-    /// Requests by class of status.
-    requests: BTreeMap<String, f64>,
-    retries: f64,
-    ejections: f64,
-    in_flight: f64,
-    /// Number of answers of gateways, and the total seconds until their headers arrived.
+    /// Requests by status class, such as `2xx`.
+    requests: BTreeMap<String, Figure>,
+    retries: Figure,
+    ejections: Figure,
+    in_flight: Figure,
+    /// The number of responses from gateways.
     upstream_count: f64,
+    /// The total time until their headers arrived.
     upstream_seconds: f64,
-    /// Figures by gateway address and name, `picks_total` among them.
-    backends: BTreeMap<String, BTreeMap<String, f64>>,
+    /// Counters such as `picks_total`, by the gateway's address and the counter's name.
+    backends: BTreeMap<String, BTreeMap<String, Figure>>,
 }
+
+#[derive(Debug, Default, PartialEq, Serialize, JsonSchema)]
+#[schemars(inline)]
+struct Figure(#[schemars(range(min = 0))] f64);
 
 /// Reads the figures from Prometheus text and skips lines that are not samples.
 pub(super) fn figures(text: &str) -> Figures {
@@ -43,12 +50,12 @@ impl Figures {
         match name {
             "lb_requests_total" => {
                 if let Some(class) = label(labels, "class") {
-                    self.requests.insert(class.to_owned(), value);
+                    self.requests.insert(class.to_owned(), Figure(value));
                 }
             }
-            "lb_retries_total" => self.retries = value,
-            "lb_ejections_total" => self.ejections = value,
-            "lb_in_flight" => self.in_flight = value,
+            "lb_retries_total" => self.retries = Figure(value),
+            "lb_ejections_total" => self.ejections = Figure(value),
+            "lb_in_flight" => self.in_flight = Figure(value),
             "lb_upstream_seconds_count" => self.upstream_count = value,
             "lb_upstream_seconds_sum" => self.upstream_seconds = value,
             _ => self.take_backend(name, labels, value),
@@ -66,7 +73,7 @@ impl Figures {
         self.backends
             .entry(backend.to_owned())
             .or_default()
-            .insert(figure.to_owned(), value);
+            .insert(figure.to_owned(), Figure(value));
     }
 }
 
@@ -92,11 +99,14 @@ mod tests {
         let figures = figures(text);
         assert_eq!(
             figures.requests,
-            BTreeMap::from([("2xx".into(), 12.0), ("5xx".into(), 1.0)])
+            BTreeMap::from([("2xx".into(), Figure(12.0)), ("5xx".into(), Figure(1.0))])
         );
-        assert_eq!((figures.retries, figures.ejections, figures.in_flight), (2.0, 3.0, 4.0));
+        assert_eq!(
+            (figures.retries.0, figures.ejections.0, figures.in_flight.0),
+            (2.0, 3.0, 4.0)
+        );
         assert_eq!((figures.upstream_count, figures.upstream_seconds), (13.0, 1.5));
-        let picks = |n| BTreeMap::from([("picks_total".to_owned(), n)]);
+        let picks = |n| BTreeMap::from([("picks_total".to_owned(), Figure(n))]);
         let both = [
             ("127.0.0.1:8000".to_owned(), picks(7.0)),
             ("127.0.0.1:8001".to_owned(), picks(6.0)),

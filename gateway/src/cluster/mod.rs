@@ -22,8 +22,11 @@ use http::header::CONTENT_TYPE;
 use http::{StatusCode, Uri};
 use http_client::Credentials;
 use kv_api::RawValue;
+use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::{Map, Value};
 use service::auth::Right;
+use service::http::route::get;
 use service::http::{ApiError, Routes};
 use tokio::sync::Semaphore;
 
@@ -32,8 +35,7 @@ use crate::clock::Clock;
 use crate::coalesce::Coalesced;
 use crate::config::Config;
 
-#[cfg(test)]
-pub(crate) use chaos::HEADER as CHAOS_HEADER;
+pub use chaos::{ChaosService, ChaosServices};
 
 /// Least time between two reads of the cluster's state. Requests in between get the last result.
 const STATUS_INTERVAL: Duration = Duration::from_millis(400);
@@ -44,6 +46,17 @@ const JOURNEYS_MAX: usize = 8;
 
 /// Path before the key whose journey is asked for. Everything after it belongs to the key.
 pub(crate) const KEYS_PATH: &str = "/cluster/keys/";
+
+/// The tag of these routes in the OpenAPI document.
+pub(crate) const TAG: (&str, &str) = ("cluster", "The services behind the API, and failure injection");
+
+/// A response of kvfront that is passed on. `docs/kv-openapi.json` describes it.
+type KvResponse = Map<String, Value>;
+
+/// A key of the KV.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "describes the API")]
+struct Key(#[schemars(length(max = kv_api::MAX_KEY_BYTES))] String);
 
 /// The sources, and their last answers.
 #[derive(Debug)]
@@ -63,9 +76,11 @@ pub(crate) struct ClusterView {
 }
 
 /// A source's answer, or the reason why there is none. Both are empty when the source is not configured.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(inline)]
 struct Source<T> {
     says: Option<T>,
+    /// Why `says` is null. Also null if the source is not configured.
     error: Option<String>,
 }
 
@@ -80,15 +95,20 @@ impl<T> Source<T> {
     }
 }
 
-/// The answer of `GET /cluster`.
-#[derive(Debug, Serialize)]
+/// The status that each service reports, or the reason why there is none.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Cluster")]
 struct Status {
-    /// Unix seconds.
+    /// The gateway's time, Unix seconds.
     now: f64,
+    /// kvfront's response to `GET /cluster`.
+    #[schemars(with = "Source<KvResponse>")]
     kv: Source<Box<RawValue>>,
+    /// The load balancer's counters.
     lb: Source<lb::Figures>,
+    /// RabbitMQ's queues.
     rabbit: Source<Vec<rabbit::Queue>>,
-    /// Whether `CHAOS_URL` is set, so that the page can offer failures to inject.
+    /// Whether `/chaos` is available.
     chaos: bool,
 }
 
@@ -174,24 +194,32 @@ struct Shared {
 /// The routes of the cluster view. The failure injection routes answer 404 without `CHAOS_URL`.
 pub(crate) fn routes(view: ClusterView, clock: Clock) -> Routes {
     let view = Arc::new(view);
-    Routes::new()
-        .get("/cluster", Right::View, status)
-        .get("/cluster/ring", Right::View, ring)
-        .get(&format!("{KEYS_PATH}{{*key}}"), Right::View, journey)
-        .merge(switches())
-        .with_state(Shared { view, clock })
+    let routes = [
+        get("/cluster", Right::View, status)
+            .doc("getCluster", "Get the status of the KV, the load balancer and RabbitMQ")
+            .response::<Status>(200, "Each source's status or error"),
+        get("/cluster/ring", Right::View, ring)
+            .doc("getRing", "Get the KV's hash ring")
+            .response::<KvResponse>(200, "kvfront's response to `GET /ring`. With etcd there is no ring")
+            .errors(&[404]),
+        get(&format!("{KEYS_PATH}{{*key}}"), Right::View, journey)
+            .doc("explainKey", "Show what each node of the KV stores for a key")
+            .description("Values are included only for deliveries, drones and zones.")
+            .path::<Key>()
+            .example("key", "drone:drone-1")
+            .response::<KvResponse>(200, "kvfront's response to `GET /explain/{key}`")
+            .errors(&[404, 422]),
+    ];
+    let routes = Routes::new().group(TAG.0, routes).group(TAG.0, chaos::routes());
+    routes.with_state(Shared { view, clock })
 }
 
 /// Only the failure injection routes.
 pub(crate) fn only_switches(view: ClusterView, clock: Clock) -> Routes {
     let view = Arc::new(view);
-    switches().with_state(Shared { view, clock })
-}
-
-fn switches() -> Routes<Shared> {
     Routes::new()
-        .get("/chaos", Right::View, chaos::list)
-        .post("/chaos/{service}/{action}", Right::Operate, chaos::act)
+        .group(TAG.0, chaos::routes())
+        .with_state(Shared { view, clock })
 }
 
 async fn status(State(Shared { view, clock }): State<Shared>) -> Result<Response, ApiError> {
@@ -238,7 +266,7 @@ fn explain_path(path: &str) -> Result<String, ApiError> {
         } else {
             ApiError::invalid(error.to_string())
         };
-        refused.with("field", "key")
+        refused.with_field("key")
     })?;
     // This route is public, so it shows only values that the API shows anyway. Other keys belong to the KV's own users.
     let is_public = key == keys::ZONES_CONFIG || keys::delivery_id(&key).or(keys::drone_id(&key)).is_some();

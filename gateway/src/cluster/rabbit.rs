@@ -1,5 +1,6 @@
 //! RabbitMQ's queues, from its management API.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Path and query of the management API.
@@ -7,8 +8,8 @@ pub(super) const PATH: &str = "/api/queues?columns=name,messages_ready,messages_
 /// Most queues shown.
 const QUEUES_MAX: usize = 200;
 
-/// One queue.
-#[derive(Debug, PartialEq, Serialize)]
+/// A queue of RabbitMQ.
+#[derive(Debug, PartialEq, Serialize, JsonSchema)]
 pub(super) struct Queue {
     name: String,
     /// Messages that wait for a consumer.

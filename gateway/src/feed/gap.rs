@@ -11,6 +11,7 @@ use std::time::Duration;
 use dispatch_policies::{Bounds, Work};
 use domain::drone::DroneType;
 use domain::geo::Point;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::sample::{SampleKey, micros, sample_key};
@@ -42,16 +43,18 @@ pub(super) struct Trips {
 }
 
 /// The mean delivery time and its lower bound.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, JsonSchema)]
+#[schemars(rename = "Bound")]
 pub(crate) struct Gap {
-    /// Number of deliveries.
+    #[schemars(description = format!("The number of deliveries: at most the newest {ORDERS_MAX} of the window."))]
     count: usize,
-    /// From order to delivery, seconds; null without any.
+    /// The mean time from order to delivery, seconds; null if `count` is 0.
     mean_sec: Option<f64>,
-    /// Lower bound of the mean for these orders, seconds; null without any.
+    /// The mean that no dispatcher could beat for these orders, seconds; null if `count` is 0.
     lower_bound_sec: Option<f64>,
     /// `mean_sec / lower_bound_sec - 1`. Null without a bound. Also null when the mean is below the bound:
-    /// then drones fly faster than the settings say.
+    /// then drones fly faster than `SPEED_BASE_KMH` and `TIME_SCALE` say.
+    #[schemars(range(min = 0))]
     gap: Option<f64>,
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use domain::delivery::DeliveryStatus;
 use domain::drone::DroneType;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::gap::{Gap, Trip, Trips};
@@ -41,8 +42,9 @@ pub(super) struct Latencies {
     trips: Trips,
 }
 
-/// Percentiles of the events within the window.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+/// How long deliveries took, within a sliding window.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, JsonSchema)]
+#[schemars(rename = "Latency")]
 pub(crate) struct LatencySummary {
     /// Length of the window, seconds.
     window_sec: f64,
@@ -56,8 +58,9 @@ pub(crate) struct LatencySummary {
     bound: Gap,
 }
 
-/// In seconds; null without samples.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
+/// Percentiles of the seconds since the order; null if `count` is 0.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, JsonSchema)]
+#[schemars(rename = "Times")]
 struct Percentiles {
     count: usize,
     p50_sec: Option<f64>,

@@ -7,6 +7,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use http::HeaderMap;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use service::http::{ApiError, event_stream};
 use tokio::sync::watch;
@@ -20,7 +21,7 @@ const LAST_EVENT_ID: &str = "last-event-id";
 const RETRY_AFTER_SEC: u64 = 2;
 
 /// Query of `GET /events`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 pub(crate) struct EventsQuery {
     /// The same as the header `Last-Event-ID`, for clients that cannot send one.
     after: Option<String>,

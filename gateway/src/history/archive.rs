@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use jobs::db::Migrations;
-use jobs::{Database, DbError, Transaction};
+use db::{Database, Migrations, params};
 use rustls::ClientConfig;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -20,15 +19,9 @@ use super::settings::{HistoryArgs, KEEP_HOURS_MIN};
 use crate::clock::{Clock, id_at};
 use crate::retry::RETRY_FOR;
 
-/// The schema of our own bookkeeping. The orders are in `public`, where analysts look first, if the user may create a table there.
+/// The schema of our own bookkeeping.
 const SCHEMA: &str = "dronedispatch_archive";
-const TABLES: Migrations = Migrations(&["
-    SELECT set_config('search_path', 'public', true) FROM pg_namespace
-        WHERE nspname = 'public' AND has_schema_privilege(oid, 'USAGE') AND has_schema_privilege(oid, 'CREATE');
-    CREATE TABLE deliveries (id uuid PRIMARY KEY, status text NOT NULL, ended_at timestamptz NOT NULL, record jsonb NOT NULL);
-    CREATE INDEX deliveries_ended_at ON deliveries (ended_at);
-    SET LOCAL search_path TO dronedispatch_archive;
-    CREATE TABLE progress (name text PRIMARY KEY, id text NOT NULL)"]);
+const TABLES: Migrations = Migrations(&[include_str!("../../migrations/0001_archive.sql")]);
 /// Longest wait of a background loop for the database.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The year 9999, in Unix seconds.
@@ -54,8 +47,7 @@ impl Archive {
         let Some(url) = settings.archive_url.clone() else {
             return Ok(None);
         };
-        jobs::db::check_url(&url)
-            .map_err(|why| SettingError::new("ARCHIVE_URL (--archive-url)", why, jobs::db::URL_FORM))?;
+        db::check_url(&url).map_err(|why| SettingError::new("ARCHIVE_URL (--archive-url)", why, db::URL_FORM))?;
         let tls = client_config(
             settings
                 .ca_file
@@ -80,11 +72,11 @@ impl Archive {
         if !is_uuid(id) {
             return Ok(None);
         }
-        let values = [id.into()];
+        let key = id.to_owned();
         let read = async {
             let Connected { db, table } = self.connected.wait().await;
             let sql = format!("SELECT record::text FROM {table} WHERE id = $1::text::uuid");
-            db.read(move |tx| first_text(tx, &sql, &values)).await
+            db.read(move |tx| tx.query_opt::<String>(&sql, params![key])).await
         };
         let text = match timeout(RETRY_FOR, read).await {
             Ok(Ok(text)) => text,
@@ -140,9 +132,9 @@ impl Archive {
 
     /// Runs a statement with one parameter, and returns the first value of its answer.
     async fn query(&self, sql: &str, parameter: String) -> anyhow::Result<Option<String>> {
-        let (sql, values) = (sql.to_owned(), [parameter.into()]);
+        let sql = sql.to_owned();
         let db = &self.connect().await.context("ARCHIVE_URL")?.db;
-        let written = db.write(move |tx| first_text(tx, &sql, &values));
+        let written = db.write(move |tx| tx.query_opt(&sql, params![parameter]));
         timeout(WRITE_TIMEOUT, written)
             .await
             .context("ARCHIVE_URL: the database does not answer")?
@@ -155,7 +147,9 @@ impl Archive {
             let db = Database::postgres(&self.url, SCHEMA, TABLES, self.tls.clone()).await?;
             let own_table =
                 "SELECT schemaname::text FROM pg_tables WHERE schemaname::text = $1 AND tablename = 'deliveries'";
-            let schema = db.read(move |tx| first_text(tx, own_table, &[SCHEMA.into()])).await?;
+            let schema = db
+                .read(move |tx| tx.query_opt::<String>(own_table, params![SCHEMA]))
+                .await?;
             let table = format!("{}.deliveries", schema.as_deref().unwrap_or("public"));
             let _ = self.connected.set(Connected { db, table });
         }
@@ -172,11 +166,6 @@ fn upsert(table: &str) -> String {
          ON CONFLICT (id) DO UPDATE SET status = excluded.status, ended_at = excluded.ended_at, record = excluded.record
          WHERE stored.record <> excluded.record AND excluded.ended_at <= stored.ended_at"
     )
-}
-
-/// The first value of a query's result.
-fn first_text(tx: &mut dyn Transaction, sql: &str, values: &[jobs::db::Value]) -> Result<Option<String>, DbError> {
-    tx.query(sql, values)?.first().map(|row| row.get(0)).transpose()
 }
 
 /// Accepts only the canonical form. PostgreSQL parses other forms too, but in the KV they are different keys.
@@ -204,7 +193,7 @@ fn fits(record: &Record) -> bool {
 mod tests {
     use std::sync::Arc;
 
-    use jobs::testing::Server;
+    use db::testing::Server;
 
     use super::*;
 

@@ -1,87 +1,59 @@
-//! What the API is, for programs (`/openapi.json`, OpenAPI 3.1) and for people (`/docs`).
+//! The description of the API: `/openapi.json` (OpenAPI 3.1) for programs, and the page `/docs` for people.
 //!
-//! The document is `docs/openapi.json`. A test makes it from the constants that the code uses and compares the two, so no change of the API
-//! goes unnoticed. `UPDATE_GOLDEN=1 cargo test -p gateway openapi` writes the file anew.
+//! The document is `docs/openapi.json`. A test derives it from the routes and their types and compares the two.
+//! `UPDATE_GOLDEN=1 cargo test -p gateway openapi` regenerates the file.
 
-#[cfg(test)]
-mod operations;
+mod html;
 mod page;
-#[cfg(test)]
-mod schemas;
+mod schema;
 
-use axum::response::Response;
-
-pub(crate) use page::docs;
-
-const DOCUMENT: &str = include_str!("../../../docs/openapi.json");
-
-/// `GET /openapi.json`.
-pub(crate) async fn openapi() -> Response {
-    service::http::openapi::answer(DOCUMENT)
-}
+pub(crate) use page::{DOCUMENT, docs};
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
     use access::Access;
-    use access::openapi::{TAG, with_paths, with_schemas};
-    use service::http::Server;
-    use service::http::openapi::testing::{check, described, served};
+    use api_common::ErrorBody;
+    use service::http::openapi::testing::check;
     use service::http::openapi::{About, Document};
-    use service::metrics::Metrics;
-    use service::{Shutdown, Tasks, settings};
+    use service::settings;
 
-    use super::{operations, schemas};
+    use crate::clock::system_clock;
     use crate::cluster::{self, ClusterView};
-    use crate::{Config, page, routes};
+    use crate::error::ErrorFields;
+    use crate::page::Pages;
+    use crate::{Config, routes};
 
     /// Error statuses that the load balancer may return instead of the gateway, besides those of every server. A test
     /// in `lb` checks that the document has them.
     const LB_ERRORS: [u16; 6] = [413, 417, 429, 501, 502, 504];
 
-    /// The document, made from the code.
-    fn document() -> Document {
+    #[test]
+    fn the_document_is_what_the_code_says() {
         let about = About {
             title: "DroneDispatch",
             version: env!("CARGO_PKG_VERSION"),
-            summary: "Order a parcel's flight across Rome, and see it fly.",
-            description: "Bodies are JSON. Unknown fields are ignored and named in the header `X-Warning`, times are Unix seconds, `_sec` are seconds. \
-                An order that was answered with 201 is stored; with an `Idempotency-Key` it may be sent again safely. \
-                Through the load balancer, `/ready` and `/metrics` are its own.",
+            summary: "Order drone deliveries across Rome, and track them.",
+            description: "Bodies are JSON. Unknown fields are ignored and named in the header `X-Warning`. Times are Unix \
+                seconds, and fields that end in `_sec` are durations in seconds. An order that got 201 is stored. With an \
+                `Idempotency-Key` it is safe to retry. The load balancer responds to `/ready` and `/metrics` itself.",
             tags: &[
-                ("deliveries", "Orders and what becomes of them"),
+                ("deliveries", "Orders and their progress"),
                 ("fleet", "Drones and zones"),
-                ("watching", "Figures and events"),
-                ("cluster", "The programs behind the API, and breaking them on purpose"),
-                TAG,
+                ("watching", "Statistics and events"),
+                cluster::TAG,
+                access::openapi::TAG,
             ],
             errors: &LB_ERRORS,
         };
-        Document::new(&about, with_paths(operations::paths()), with_schemas(schemas::all()))
-    }
-
-    #[test]
-    fn the_document_is_what_the_code_says() {
-        check(
-            &document(),
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/openapi.json"),
-        );
-    }
-
-    #[test]
-    fn every_route_is_described() {
         let config: Config = settings::try_parse_from(["gateway"]).unwrap();
-        let view = cluster::routes(
-            ClusterView::new(&config, &Default::default()),
-            crate::clock::system_clock(),
-        );
-        let others = Server::new(Tasks::new(Shutdown::new()), Metrics::new("test"), 0, None)
-            .router(view.merge(Access::default().routes()));
-        let own = routes::routes(page::Pages::new(None, "", false).unwrap());
-        let mut served = &served(&own) | &served(&others);
-        // The page and its files are no API.
-        served.retain(|call| call != "GET /" && !call.starts_with("GET /dashboard"));
-        assert_eq!(served, described(&document()));
+        let tables = [
+            routes::routes(Pages::new(None, "", false).unwrap()).table(),
+            cluster::routes(ClusterView::new(&config, &Default::default()), system_clock()).table(),
+            Access::default().routes().table(),
+        ];
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/openapi.json");
+        check(&Document::derive::<ErrorBody<ErrorFields>>(&about, tables), &file);
     }
 }

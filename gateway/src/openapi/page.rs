@@ -1,317 +1,259 @@
-//! The document as a page: plain HTML, made here, so that it needs no script and nothing from elsewhere.
+//! `GET /docs`: the four OpenAPI documents as one page. It is plain HTML, and needs no script and no other server.
 
-use std::fmt::Write;
 use std::sync::LazyLock;
 
-use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use http::HeaderValue;
-use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::response::Response;
+use http::{HeaderMap, HeaderValue};
 use serde_json::Value;
 use service::http::openapi::fields;
 
-use super::DOCUMENT;
+use super::html::{code, items, markdown, row, table, text};
+use super::schema::{kind, notes, referenced, rows};
+use crate::page::{Page, escaped};
+
+/// The gateway's own document.
+pub(crate) const DOCUMENT: &str = include_str!("../../../docs/openapi.json");
 
 /// The Content-Security-Policy: it allows only style sheets from this origin, and no scripts.
 const POLICY: &str =
     "default-src 'none'; style-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// The page, rendered once. The document always parses, because a test compares it with the code.
-static PAGE: LazyLock<Bytes> = LazyLock::new(|| page(&serde_json::from_str(DOCUMENT).unwrap_or_default()).into());
+static PAGE: LazyLock<Page> = LazyLock::new(|| Page::new(page(&apis()), HeaderValue::from_static(POLICY)));
+
+/// One of the APIs on the page.
+struct Api {
+    name: &'static str,
+    /// Begins its anchors, because the documents share names of operations and schemas.
+    prefix: &'static str,
+    /// Where it is served, in HTML.
+    served: &'static str,
+    document: Value,
+}
+
+fn apis() -> [Api; 4] {
+    let parse = |document| serde_json::from_str(document).expect("tests compare the documents with generated JSON");
+    [
+        Api {
+            name: "Gateway",
+            prefix: "",
+            served: "The load balancer, port 8080. Document: <a href=\"/openapi.json\"><code>/openapi.json</code></a>.",
+            document: parse(DOCUMENT),
+        },
+        Api {
+            name: "Key-value store",
+            prefix: "kv-",
+            served: "kvfront, port 9000; not the load balancer. Document: <code>/openapi.json</code> on that port.",
+            document: parse(include_str!("../../../docs/kv-openapi.json")),
+        },
+        Api {
+            name: "Distributor",
+            prefix: "distributor-",
+            served: "The load balancer, port 8080, for the paths below <code>/api/v1</code>. The distributor's own port, \
+                8300, for all paths. Document: <code>/api/v1/openapi.json</code>.",
+            document: parse(include_str!("../../../docs/distributor-openapi.json")),
+        },
+        Api {
+            name: "Workflows",
+            prefix: "workflow-",
+            served: "The load balancer, port 8080, for <code>workflows</code>, <code>workflow-definitions</code>, \
+                <code>events</code> and <code>services</code> below <code>/api/v1</code>. The workflow service's own port, \
+                8400, for all paths. Document: <code>/api/v1/workflows/openapi.json</code>.",
+            document: parse(include_str!("../../../docs/workflow-openapi.json")),
+        },
+    ]
+}
 
 /// `GET /docs`.
-pub(crate) async fn docs() -> Response {
-    let headers = [
-        (CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
-        (CACHE_CONTROL, HeaderValue::from_static("no-cache")),
-        (CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY)),
-        (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
-    ];
-    (headers, PAGE.clone()).into_response()
+pub(crate) async fn docs(headers: HeaderMap) -> Response {
+    PAGE.answer(&headers)
 }
 
-fn page(document: &Value) -> String {
-    let mut out = String::new();
-    let info = &document["info"];
-    let title = Html(&info["title"]);
-    // Writing to a `String` cannot fail; likewise below.
-    let _ = write!(
-        out,
+fn page(apis: &[Api]) -> String {
+    let all = |render: fn(&Api) -> String| apis.iter().map(render).collect::<String>();
+    let overview = |api: &Api| {
+        let link = format!("<a href=\"#{}api\">{}</a>", api.prefix, api.name);
+        row(&link, &markdown(&api.document["info"]["summary"]), api.served)
+    };
+    format!(
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
-         <title>{title} API</title><link rel=\"stylesheet\" href=\"/dashboard/style.css\">\
+         <title>DroneDispatch API</title><link rel=\"stylesheet\" href=\"/dashboard/style.css\">\
          <link rel=\"stylesheet\" href=\"/dashboard/docs.css\"></head><body><main class=\"manual\">\
-         <h1>{title} API {}</h1><p>{}</p><p>{}</p>\
-         <p><a href=\"/dashboard\">Dashboard</a> · For programs: <a href=\"/openapi.json\">openapi.json</a></p>\n",
-        Html(&info["version"]),
-        Prose(&info["summary"]),
-        Prose(&info["description"]),
-    );
-    write_contents(&mut out, document);
-    out.push_str("<h2 id=\"errors\">Errors of any call</h2>\n<table><tbody>\n");
-    // `/health` has no errors of its own, so its errors are those of any call.
-    let of_any = &document["paths"]["/health"]["get"]["responses"];
-    for (status, response) in fields(of_any).filter(|(_, response)| is_error(response)) {
-        write_response(&mut out, document, status, response);
-    }
-    out.push_str("</tbody></table>\n");
-    for tag in document["tags"].as_array().into_iter().flatten() {
-        let _ = writeln!(out, "<h2>{}</h2>", Prose(&tag["description"]));
-        for (path, method, operation) in operations_of(document, tag) {
-            write_operation(&mut out, document, (path, method), operation, of_any);
-        }
-    }
-    out.push_str("<h2 id=\"shapes\">Shapes</h2>\n");
-    for (name, schema) in fields(&document["components"]["schemas"]) {
-        let _ = writeln!(out, "<h3 id=\"{0}\">{0}</h3>", Escaped(name));
-        write_schema(&mut out, schema);
-    }
-    out.push_str("</main></body></html>\n");
-    out
+         <h1>DroneDispatch API {version}</h1>\n{example}<h2 id=\"apis\">The four APIs</h2>\n{overview}\
+         <nav aria-label=\"Contents\"><h2>Contents</h2><p><a href=\"#example\">Place an order</a></p>\
+         <p><a href=\"#apis\">The four APIs</a></p>\n{contents}</nav>\n{references}</main></body></html>\n",
+        version = env!("CARGO_PKG_VERSION"),
+        example = include_str!("example.html"),
+        overview = table("Where they are served, with the default ports", &all(overview)),
+        contents = all(Api::contents),
+        references = all(Api::reference),
+    )
 }
 
-/// Path, method and description of the operations under a tag.
-fn operations_of<'a>(document: &'a Value, tag: &Value) -> Vec<(&'a str, &'a str, &'a Value)> {
-    let all = fields(&document["paths"]).flat_map(|(path, operations)| {
-        fields(operations).map(|(method, operation)| (path.as_str(), method.as_str(), operation))
-    });
-    all.filter(|(.., operation)| operation["tags"][0] == tag["name"])
-        .collect()
-}
-
-fn write_contents(out: &mut String, document: &Value) {
-    out.push_str(
-        "<nav aria-label=\"Contents\"><h2>Contents</h2><ul><li><a href=\"#errors\">Errors of any call</a></li>\n",
-    );
-    for tag in document["tags"].as_array().into_iter().flatten() {
-        let _ = write!(out, "<li>{}<ul>", Prose(&tag["description"]));
-        for (path, method, operation) in operations_of(document, tag) {
-            let (id, call) = (
-                Html(&operation["operationId"]),
-                format!("{} {path}", method.to_uppercase()),
-            );
-            let _ = write!(out, "<li><a href=\"#{id}\">{}</a></li>", Escaped(&call));
-        }
-        out.push_str("</ul></li>\n");
-    }
-    out.push_str("<li><a href=\"#shapes\">Shapes</a></li></ul></nav>\n");
-}
-
-fn write_operation(
-    out: &mut String,
-    document: &Value,
-    (path, method): (&str, &str),
-    operation: &Value,
-    of_any: &Value,
-) {
-    let _ = writeln!(
-        out,
-        "<h3 id=\"{}\"><code>{} {}</code></h3><p>{}</p>",
-        Html(&operation["operationId"]),
-        Escaped(&method.to_uppercase()),
-        Escaped(path),
-        Prose(&operation["summary"]),
-    );
-    out.push_str("<table><tbody>\n");
-    if operation["parameters"].get(0).is_some() || operation.get("requestBody").is_some() {
-        out.push_str("<tr><th colspan=\"3\">Takes</th></tr>\n");
-    }
-    for parameter in operation["parameters"].as_array().into_iter().flatten() {
-        let _ = writeln!(
-            out,
-            "<tr><td><code>{}</code> ({})</td><td>{}</td><td>{}</td></tr>",
-            Html(&parameter["name"]),
-            Html(&parameter["in"]),
-            kind(&parameter["schema"]),
-            Prose(&parameter["description"]),
-        );
-    }
-    let body = &operation["requestBody"]["content"]["application/json"]["schema"];
-    if let Some(name) = name_of(body) {
-        let example = &document["components"]["schemas"][name]["examples"][0];
-        let _ = writeln!(
-            out,
-            "<tr><td>body</td><td>{}</td><td><code>{}</code></td></tr>",
-            kind(body),
-            Escaped(&example.to_string())
-        );
-    }
-    out.push_str("<tr><th colspan=\"3\">Answers</th></tr>\n");
-    for (status, response) in fields(&operation["responses"]) {
-        if !is_error(response) || of_any.get(status).is_none() {
-            write_response(out, document, status, response);
-        }
-    }
-    out.push_str("</tbody></table>\n");
-}
-
-/// Whether this is one of the errors that the document describes in one place.
-fn is_error(response: &Value) -> bool {
-    response.get("$ref").is_some()
-}
-
-fn write_response(out: &mut String, document: &Value, status: &str, response: &Value) {
-    let response = match name_of(response) {
-        Some(name) => &document["components"]["responses"][name],
-        None => response,
-    };
-    let content = fields(&response["content"]).next();
-    let (media_type, schema) = content.map_or(("", &Value::Null), |(name, content)| {
-        (name.as_str(), &content["schema"])
-    });
-    let _ = writeln!(
-        out,
-        "<tr><td>{}</td><td>{} {}</td><td>{}</td></tr>",
-        Escaped(status),
-        Escaped(if media_type == "application/json" {
-            ""
-        } else {
-            media_type
-        }),
-        kind(schema),
-        Prose(&response["description"]),
-    );
-}
-
-fn write_schema(out: &mut String, schema: &Value) {
-    out.push_str("<table><tbody>\n");
-    let required = schema["required"].as_array();
-    for (name, field) in fields(&schema["properties"]) {
-        let must = required.is_some_and(|names| names.iter().any(|one| one == name));
-        let _ = writeln!(
-            out,
-            "<tr><td><code>{}</code>{}</td><td>{}</td><td>{}</td></tr>",
-            Escaped(name),
-            if must { "" } else { " (optional)" },
-            kind(field),
-            Prose(&field["description"]),
-        );
-    }
-    out.push_str("</tbody></table>\n");
-}
-
-/// A short description of a schema's type, in HTML.
-fn kind(schema: &Value) -> String {
-    if let Some(name) = name_of(schema) {
-        return format!("<a href=\"#{0}\">{0}</a>", Escaped(name));
-    }
-    if let Some(allowed) = schema["enum"].as_array() {
-        let names: Vec<String> = allowed
-            .iter()
-            .map(|one| format!("<code>{}</code>", Html(one)))
-            .collect();
-        return names.join(", ");
-    }
-    let mut text = match &schema["type"] {
-        Value::Array(types) => types
-            .iter()
-            .map(|one| Html(one).to_string())
-            .collect::<Vec<_>>()
-            .join(" or "),
-        one => Html(one).to_string(),
-    };
-    if schema["type"] == "array" {
-        let _ = write!(text, " of {}", kind(&schema["items"]));
-    }
-    for (limit, words) in [
-        ("minimum", "from"),
-        ("exclusiveMinimum", "above"),
-        ("maximum", "to"),
-        ("maxLength", "up to"),
-        ("default", "default"),
-    ] {
-        if let Some(value) = schema.get(limit) {
-            let _ = write!(text, " {words} {}", Html(value));
-        }
-    }
-    text
-}
-
-fn name_of(schema: &Value) -> Option<&str> {
-    schema["$ref"].as_str()?.rsplit('/').next()
-}
-
-/// A value as text of a page: nothing for null, texts without quotes.
-struct Html<'a>(&'a Value);
-
-/// A description, whose parts between backticks become code. The document uses no other Markdown.
-struct Prose<'a>(&'a Value);
-
-impl std::fmt::Display for Prose<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut parts = self.0.as_str().unwrap_or_default().split('`').map(Escaped).enumerate();
-        parts.try_for_each(|(index, part)| {
-            if index % 2 == 0 {
-                part.fmt(f)
-            } else {
-                write!(f, "<code>{part}</code>")
-            }
+impl Api {
+    /// Each operation, after its method and path in HTML.
+    fn operations(&self) -> impl Iterator<Item = (String, &Value)> {
+        fields(&self.document["paths"]).flat_map(|(path, operations)| {
+            fields(operations).map(move |(method, it)| (escaped(&format!("{} {path}", method.to_uppercase())), it))
         })
     }
-}
 
-/// Text that cannot become markup.
-struct Escaped<'a>(&'a str);
-
-impl std::fmt::Display for Html<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.0 {
-            Value::Null => Ok(()),
-            Value::String(text) => Escaped(text).fmt(f),
-            other => Escaped(&other.to_string()).fmt(f),
+    /// Renders each tag with `heading`, followed by its operations.
+    fn by_tag(&self, heading: fn(&Value) -> String, render: impl Fn(&str, &Value) -> String) -> String {
+        let mut out = String::new();
+        for tag in items(&self.document["tags"]) {
+            out += &heading(tag);
+            let operations = self.operations().filter(|(_, it)| it["tags"][0] == tag["name"]);
+            out.extend(operations.map(|(call, operation)| render(&call, operation)));
         }
+        out
     }
-}
 
-impl std::fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        for c in self.0.chars() {
-            match c {
-                '&' => f.write_str("&amp;")?,
-                '<' => f.write_str("&lt;")?,
-                '>' => f.write_str("&gt;")?,
-                '"' => f.write_str("&quot;")?,
-                c => f.write_char(c)?,
+    fn contents(&self) -> String {
+        let Self { name, prefix, .. } = self;
+        let link = |anchor: &str, label: &str| format!("<li><a href=\"#{prefix}{anchor}\">{label}</a></li>\n");
+        let operations = self.by_tag(
+            |tag| format!("<li class=\"tag\">{}</li>", text(&tag["name"])),
+            |call, operation| link(&text(&operation["operationId"]), call),
+        );
+        let open = if prefix.is_empty() { " open" } else { "" };
+        let general = link("api", "Overview") + &link("errors", "Common errors") + &link("shapes", "Schemas");
+        format!("<details{open}><summary>{name}</summary><ul>{general}{operations}</ul></details>\n")
+    }
+
+    fn reference(&self) -> String {
+        let Self {
+            name,
+            prefix,
+            served,
+            document,
+        } = self;
+        let errors = self
+            .operations()
+            .next()
+            .map_or_else(String::new, |(_, any)| self.responses(any, true));
+        let operations = self.by_tag(
+            |tag| format!("<h3>{}</h3>{}", text(&tag["name"]), markdown(&tag["description"])),
+            |call, operation| self.operation(call, operation),
+        );
+        let mut out = format!(
+            "<h2 id=\"{prefix}api\">{name}</h2><p><strong>Served by:</strong> {served}</p>{}\
+             <h3 id=\"{prefix}errors\">Common errors</h3>{}{operations}<h3 id=\"{prefix}shapes\">Schemas</h3>\n",
+            markdown(&document["info"]["description"]),
+            table("Any operation may return these", &errors),
+        );
+        for (name, schema) in fields(&document["components"]["schemas"]) {
+            let (name, kind) = (escaped(name), kind(schema, prefix));
+            out += &format!("<h4 id=\"{prefix}{name}\">{name}</h4>{}", notes(schema));
+            if kind != "object" {
+                out += &format!("<p>Type: {kind}</p>");
+            }
+            out += &table("Fields", &rows(schema, "", prefix));
+        }
+        out
+    }
+
+    fn operation(&self, call: &str, operation: &Value) -> String {
+        let mut request = String::new();
+        let optional = |part: &Value| if part["required"] == true { "" } else { ", optional" };
+        for parameter in items(&operation["parameters"]) {
+            let (name, location) = (code(&parameter["name"]), text(&parameter["in"]));
+            let name = format!("{name} <small>{location}{}</small>", optional(parameter));
+            request += &row(&name, &kind(&parameter["schema"], self.prefix), &notes(parameter));
+        }
+        if let Some(body) = operation.get("requestBody") {
+            let schema = &body["content"]["application/json"]["schema"];
+            let named = referenced(schema).map_or(schema, |name| &self.document["components"]["schemas"][name]);
+            request += &self.body(&format!("body{}", optional(body)), body, &notes(named));
+        }
+        format!(
+            "<h4 id=\"{}{}\"><code>{call}</code></h4>{}{}{}{}",
+            self.prefix,
+            text(&operation["operationId"]),
+            markdown(&operation["summary"]),
+            markdown(&operation["description"]),
+            table("Request", &request),
+            table("Responses", &self.responses(operation, false)),
+        )
+    }
+
+    /// The rows of an operation's responses: either the errors that all operations have, or the others.
+    fn responses(&self, operation: &Value, common: bool) -> String {
+        let mut out = String::new();
+        for (status, response) in fields(&operation["responses"]) {
+            let error = referenced(response).map(|name| &self.document["components"]["responses"][name]);
+            let mut operations = fields(&self.document["paths"]).flat_map(|(_, methods)| fields(methods));
+            if common != (error.is_some() && operations.all(|(_, it)| it["responses"].get(status).is_some())) {
+                continue;
+            }
+            let response = error.unwrap_or(response);
+            out += &self.body(&escaped(status), response, &notes(response));
+            for (name, header) in fields(&response["headers"]) {
+                let name = format!(
+                    "<code>{}</code> <small>header of {}</small>",
+                    escaped(name),
+                    escaped(status)
+                );
+                out += &row(&name, &kind(&header["schema"], self.prefix), &notes(header));
             }
         }
-        Ok(())
+        out
+    }
+
+    /// The row of a request body or a response, and those of its fields if its schema has no name.
+    fn body(&self, name: &str, body: &Value, notes: &str) -> String {
+        match fields(&body["content"]).next() {
+            Some((media_type, content)) if media_type == "application/json" => {
+                let schema = &content["schema"];
+                row(name, &kind(schema, self.prefix), notes) + &rows(schema, "", self.prefix)
+            }
+            Some((media_type, _)) => row(name, &escaped(media_type), notes),
+            None => row(name, "no body", notes),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use std::collections::BTreeSet;
 
     use super::*;
 
     #[test]
-    fn every_operation_and_shape_is_on_the_page() {
-        let page = std::str::from_utf8(&PAGE).unwrap();
-        let document: Value = serde_json::from_str(DOCUMENT).unwrap();
-        for (path, operations) in fields(&document["paths"]) {
-            for (method, _) in fields(operations) {
+    fn every_operation_and_schema_is_on_the_page_and_every_link_stays_there() {
+        let apis = apis();
+        let page = page(&apis);
+        let values = |attribute| {
+            page.split(attribute)
+                .skip(1)
+                .map(|rest| rest.split('"').next().unwrap())
+        };
+        let mut anchors = BTreeSet::new();
+        for id in values(" id=\"") {
+            assert!(anchors.insert(id), "{id} occurs twice");
+        }
+        for api in &apis {
+            for (call, operation) in api.operations() {
+                let id = text(&operation["operationId"]);
                 assert!(
-                    page.contains(&format!("<code>{} {path}</code>", method.to_uppercase())),
-                    "{path}"
+                    page.contains(&format!("id=\"{}{id}\"><code>{call}</code>", api.prefix)),
+                    "{call}"
                 );
             }
+            for (name, _) in fields(&api.document["components"]["schemas"]) {
+                assert!(anchors.contains(format!("{}{name}", api.prefix).as_str()), "{name}");
+            }
         }
-        for (name, _) in fields(&document["components"]["schemas"]) {
-            assert!(page.contains(&format!("id=\"{name}\"")), "{name}");
+        for released in ["errors", "shapes", "createDelivery", "Delivery"] {
+            assert!(anchors.contains(released), "{released}");
         }
-        assert!(!page.contains("http://") && !page.contains("https://") && !page.contains("<script"));
+        for link in values(" href=\"") {
+            assert!(
+                link.strip_prefix('#')
+                    .map_or(link.starts_with('/'), |id| anchors.contains(id)),
+                "{link}"
+            );
+        }
+        assert!(!page.contains("<script") && !page.contains(" src=") && !page.contains('`'));
         assert_eq!(page.matches("<table>").count(), page.matches("</table>").count());
-    }
-
-    #[test]
-    fn text_does_not_become_markup() {
-        assert_eq!(
-            Prose(&json!("<a> `<b>`")).to_string(),
-            "&lt;a&gt; <code>&lt;b&gt;</code>"
-        );
-        assert_eq!(Html(&json!("<b>&\"")).to_string(), "&lt;b&gt;&amp;&quot;");
-        assert_eq!(
-            kind(&json!({"type": "integer", "minimum": 1, "maximum": 9})),
-            "integer from 1 to 9"
-        );
     }
 }

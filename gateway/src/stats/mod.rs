@@ -18,6 +18,7 @@ use std::time::Duration;
 use domain::delivery::DeliveryStatus;
 use domain::keys;
 use kv_client::{Change, Kv};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use service::http::ApiError;
 use service::{Heartbeat, Shutdown};
@@ -35,7 +36,7 @@ const IDLE_REFRESH: Duration = Duration::from_secs(10);
 const CHANGES_MAX: usize = 100_000;
 
 /// Number of deliveries by status.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub(crate) struct Counts {
     pub(crate) pending: u64,
     pub(crate) assigned: u64,
@@ -44,7 +45,7 @@ pub(crate) struct Counts {
     pub(crate) failed: u64,
     pub(crate) cancelled: u64,
     pub(crate) total: u64,
-    /// False while deliveries are still to be read: after a start, or when the change feed has missed something.
+    /// False while the gateway is still counting: after its start, or after it has missed changes.
     pub(crate) complete: bool,
 }
 

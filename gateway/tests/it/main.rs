@@ -7,6 +7,7 @@
 
 mod cancelling;
 mod cluster;
+mod document;
 mod events;
 mod orders;
 mod playback;

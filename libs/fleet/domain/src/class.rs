@@ -1,9 +1,10 @@
 //! Weight classes: which drone carries which parcel, and how fast each flies.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A weight class.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DroneType {
     /// Parcels up to 3 kg.

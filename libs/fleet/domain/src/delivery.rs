@@ -10,6 +10,7 @@
 //!    └─ drone_lost, take_back (before pick-up) ───────┘     cancel (before pick-up) ─▶ cancelled     fail ─▶ failed
 //! ```
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -34,8 +35,8 @@ pub const REASON_OUT_OF_RANGE: &str = "out_of_range";
 /// `reason`: the drone was lost with the parcel on board.
 pub const REASON_DRONE_LOST: &str = "drone_lost";
 
-/// Where a delivery is in its life.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// The state of a delivery.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DeliveryStatus {
     /// Waits for a drone.
@@ -96,7 +97,7 @@ impl DeliveryStatus {
 }
 
 /// Which way the drone is flying.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Leg {
     /// Empty, to pick the parcel up.
@@ -105,8 +106,8 @@ pub enum Leg {
     ToDestination,
 }
 
-/// One line of a delivery's history: the status (and leg) it had from `at` on.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A change of a delivery's status or leg.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HistoryEntry {
     /// Since when, Unix seconds.
     pub at: f64,
@@ -114,20 +115,22 @@ pub struct HistoryEntry {
     pub status: DeliveryStatus,
     /// The leg since then, if it was flying.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Leg")]
     pub leg: Option<Leg>,
     /// The drone it had, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
     pub drone_id: Option<String>,
 }
 
 /// The record of a delivery.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Delivery {
-    /// UUIDv7, so key order is age order.
+    /// A UUID of version 7: later orders have greater ids.
     pub id: String,
-    /// Where it is in its life.
+    /// Its current state.
     pub status: DeliveryStatus,
-    /// The drone that has it; null while pending.
+    /// The drone that has it, or had it last; null while pending.
     #[serde(default)]
     pub drone_id: Option<String>,
     /// Where the parcel is picked up.
@@ -149,55 +152,83 @@ pub struct Delivery {
     pub leg: Option<Leg>,
     /// When a drone took it, Unix seconds. A swap to another drone keeps this time. Losing the drone before pick-up clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub assigned_at: Option<f64>,
-    /// How often it was taken back from a drone that flew to its pick-up, for a better one.
+    /// How often it was reassigned to a better drone before pick-up; absent means 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub swaps: u32,
     /// When the parcel came on board, Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub picked_up_at: Option<f64>,
     /// When it arrived, Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub delivered_at: Option<f64>,
     /// When it was cancelled, Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub cancelled_at: Option<f64>,
     /// When it failed, Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub failed_at: Option<f64>,
     /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
     pub reason: Option<String>,
     /// How urgent it is; absent means normal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Priority")]
     pub priority: Option<Priority>,
-    /// When it should have arrived, Unix seconds.
+    /// When it should arrive, Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub deadline: Option<f64>,
-    /// When it will probably be picked up, Unix seconds; while it waits or its drone flies to it.
+    /// The estimated time of pick-up, Unix seconds; present until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub pickup_eta: Option<f64>,
-    /// When it will probably arrive, Unix seconds; while it is open.
+    /// The estimated time of arrival, Unix seconds; present until the delivery ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub delivery_eta: Option<f64>,
-    /// Why it waits, for people to read; while it does.
+    /// Why it is waiting, as text for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", example = "no heavy drone free; next in 40 s")]
     pub waits_for: Option<String>,
     /// The W3C `traceparent` of the delivery's trace, which names its latest span.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", example = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")]
     pub traceparent: Option<String>,
-    /// The W3C `tracestate` beside it.
+    /// The W3C `tracestate` of that trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
     pub tracestate: Option<String>,
-    /// The id of the request that ordered it, as in logs.
+    /// The `X-Request-Id` of the request that ordered it, as in logs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
     pub request_id: Option<String>,
-    /// What happened so far, oldest first, at most [`HISTORY_MAX`] entries.
+    /// Its changes, oldest first. A full history drops its oldest entries, except the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = HISTORY_MAX))]
     pub history: Vec<HistoryEntry>,
     /// Unknown fields, which are preserved.
     #[serde(flatten)]
+    #[schemars(with = "Option<DeliveryExtra>")]
     pub extra: Map<String, Value>,
+}
+
+// The fields of `Delivery::extra` that the API promises. Dispatching does not depend on them.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "describes the API")]
+struct DeliveryExtra {
+    /// The customer's own order number.
+    reference: String,
+    /// The tenant whose key placed the order; absent for the tenant `default`.
+    tenant: String,
+    /// For an order that a workflow placed: its position in the chain of triggers.
+    chain: String,
 }
 
 /// When an open delivery will be picked up and delivered, and why it waits: a forecast on which nothing depends.

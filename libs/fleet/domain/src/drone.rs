@@ -11,6 +11,7 @@
 //! idle, busy, charging, retiring → lost → idle
 //! ```
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -26,7 +27,7 @@ pub const FEAS_MISS_SET_MAX: usize = 64;
 pub const HEARTBEAT_SEC: f64 = 10.0;
 
 /// What a drone is doing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DroneStatus {
     /// Parked; not part of the active fleet.
@@ -39,7 +40,7 @@ pub enum DroneStatus {
     Charging,
     /// As charging, but will be inactive afterwards.
     Retiring,
-    /// Silent for too long: it gets no order until it is heard of again.
+    /// Silent for too long: it gets no order until it reports again.
     Lost,
 }
 
@@ -75,28 +76,30 @@ impl DroneStatus {
 }
 
 /// The record of a drone.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Drone {
     /// `drone-1` … `drone-N`.
+    #[schemars(example = "drone-1")]
     pub id: String,
     /// Weight class.
     #[serde(rename = "type")]
     pub kind: DroneType,
     /// What it is doing.
     pub status: DroneStatus,
-    /// Battery in percent, [0, 100].
+    /// Battery in percent.
+    #[schemars(range(min = 0, max = 100))]
     pub battery: f64,
     /// Where it is.
     pub pos: Point,
-    /// Fraction of the remaining way covered per tick under `MOTION=fraction` ([`DroneType::fraction`]).
+    /// With `MOTION=fraction`: the fraction of the remaining distance that it covers per tick.
     pub speed: f64,
     /// The delivery it flies; set exactly while busy.
     #[serde(default)]
     pub current_delivery: Option<String>,
-    /// How many distinct orders it was infeasible for since it last charged or flew.
+    /// How many distinct orders it had too little battery for since it last charged or flew.
     #[serde(default)]
     pub feas_miss: u32,
-    /// The ids of those orders, newest last, at most [`FEAS_MISS_SET_MAX`].
+    /// The ids of the most recent of those orders, newest last.
     #[serde(default)]
     pub feas_miss_set: Vec<String>,
     /// Whether it stands at a charge point.
@@ -104,22 +107,27 @@ pub struct Drone {
     pub at_charge: bool,
     /// While this (Unix seconds) is in the future the simulator leaves the drone alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub freeze_until: Option<f64>,
-    /// The charge point a charging drone must go to, when it is not simply the nearest: see [`Drone::charge_target`].
+    /// The charge point a charging drone must go to, if that is not the nearest one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Point")]
     pub charge_at: Option<Point>,
     /// Whether it charges only to use idle time. Such a drone may be given an order at any moment.
     #[serde(default, skip_serializing_if = "is_false")]
     pub top_up: bool,
-    /// When it came to the charge point at which it charges or waits for a slot, Unix seconds: see [`crate::chargers`].
+    /// When it came to the charge point at which it charges or waits for a slot, Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub charge_since: Option<f64>,
     /// At the charge point: 0 while it has a slot (or is full and needs none), else its place in the queue, from 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32")]
     pub charge_queue: Option<u32>,
     /// When the simulator or autopilot last wrote the record, in Unix seconds of the writer's clock. It is a heartbeat: compare it only
     /// with its earlier values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
     pub seen_at: Option<f64>,
     /// Whatever else the record holds: kept, so that merging never loses a foreign field.
     #[serde(flatten)]

@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -114,7 +115,7 @@ impl<'de> Deserialize<'de> for DroneUpdates {
 }
 
 /// What happened to a delivery.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DeliveryEvent {
     /// A drone took it.
@@ -150,7 +151,7 @@ impl DeliveryEvent {
 }
 
 /// Dispatcher → every gateway on [`crate::keys::DELIVERY_STATUS_QUEUE`]: a delivery has changed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeliveryStatusChanged {
     /// What happened.
     #[serde(rename = "type")]

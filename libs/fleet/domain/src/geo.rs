@@ -4,6 +4,7 @@
 //! always ends on it when the way left is at most the step. Meant for a city: movement interpolates latitude and longitude
 //! linearly, which over some tens of kilometres is indistinguishable from the great circle.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Mean radius of the Earth in kilometres, as every script around the system uses it.
@@ -27,11 +28,14 @@ pub fn lon_near(lon: f64, near: f64) -> f64 {
 }
 
 /// A place, in degrees (WGS 84).
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(example = Point::new(41.89, 12.49))]
 pub struct Point {
-    /// Latitude in degrees, north positive, [-90, 90].
+    /// Latitude in degrees, north positive.
+    #[schemars(range(min = -90, max = 90))]
     pub lat: f64,
-    /// Longitude in degrees, east positive, [-180, 180].
+    /// Longitude in degrees, east positive.
+    #[schemars(range(min = -180, max = 180))]
     pub lon: f64,
 }
 
@@ -146,7 +150,7 @@ impl Plane {
 }
 
 /// A rectangle of latitudes and longitudes, edges included. One that reaches across longitude 180° has an edge beyond ±180°.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Bounds {
     /// Southern edge, degrees.
     pub lat_min: f64,

@@ -5,6 +5,8 @@
 //!
 //! A *transition* is a function from a record to the next record. It does not change its input, so the caller can write the result with a compare-and-swap from
 //! the state it looked at. A repeated or late event ends in a typed error.
+//!
+//! The doc comments of types that derive `JsonSchema` are the descriptions in `docs/openapi.json`.
 
 pub mod chargers;
 mod class;

@@ -5,12 +5,13 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::geo::{Bounds, Point};
 use crate::no_fly::NoFly;
-use crate::priority::Priority;
+use crate::priority::{Priority, PriorityInput};
 
 /// Earliest and latest `deadline`, Unix seconds: a value outside this range is probably in another unit, such as milliseconds.
 pub const DEADLINE_RANGE_SEC: std::ops::RangeInclusive<f64> = 1e9..=1e11;
@@ -21,23 +22,31 @@ pub const REFERENCE_MAX_BYTES: usize = 1_024;
 /// Longest rendering, in characters, of an offending value in an error message.
 const SHOWN_VALUE_MAX: usize = 60;
 
-/// A valid order: what a customer asks for.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A customer's request for a delivery.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Order", example = NewOrder::EXAMPLE)]
 pub struct NewOrder {
     /// Where the parcel is picked up.
     pub origin: Point,
     /// Where it goes.
     pub destination: Point,
-    /// Its weight in kilograms, above 0.
+    /// Its weight in kilograms.
+    #[schemars(extend("exclusiveMinimum" = 0))]
     pub weight: f64,
     /// How urgent it is; absent means normal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PriorityInput")]
     pub priority: Option<Priority>,
-    /// When it should have arrived, Unix seconds: a wish that raises its urgency, not a promise.
+    /// When it should arrive, in Unix seconds. It raises the urgency; an order that misses it does not fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = *DEADLINE_RANGE_SEC.start(), max = *DEADLINE_RANGE_SEC.end()))]
     pub deadline: Option<f64>,
-    /// The customer's own number of the order, at most [`REFERENCE_MAX_BYTES`].
+    /// The customer's own order number, at most [`REFERENCE_MAX_BYTES`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Value", example = "A-1042", description = format!(
+        "Your own order number: a string or a number of at most {REFERENCE_MAX_BYTES} bytes, stored as a string. \
+         Any other value is ignored with a warning."
+    ))]
     pub reference: Option<String>,
 }
 
@@ -97,6 +106,15 @@ const EXPECT_OUTSIDE: &str = "a place outside the no-fly zones";
 const EXPECT_DEADLINE: &str = "a time in Unix seconds, a number in [1e9, 1e11]";
 
 impl NewOrder {
+    const EXAMPLE: Self = Self {
+        origin: Point::new(41.89, 12.49),
+        destination: Point::new(41.91, 12.46),
+        weight: 1.5,
+        priority: None,
+        deadline: None,
+        reference: None,
+    };
+
     /// The fields that [`parse`](Self::parse) reads.
     pub const FIELDS: [&str; 6] = ["origin", "destination", "weight", "priority", "deadline", "reference"];
 

@@ -1,17 +1,18 @@
 //! How urgent an order is.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
 /// Highest number that is taken for a priority.
 pub const PRIORITY_NUMBER_MAX: u8 = 9;
 
-/// How urgent an order is. Read from its name, or from a number as older writers have it: 0 to 3 normal, 4 to 6 high, 7 to 9
-/// critical. Written as its name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+/// How urgent an order is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", try_from = "Value")]
+#[schemars(!try_from, extend("default" = Priority::default()))]
 pub enum Priority {
-    /// When there is nothing better to do.
+    /// After all others.
     Low,
     /// The default.
     #[default]
@@ -20,6 +21,17 @@ pub enum Priority {
     High,
     /// Before all others.
     Critical,
+}
+
+/// What a [`Priority`] is read from. It is always written as its name.
+#[derive(JsonSchema)]
+#[schemars(untagged, inline)]
+#[expect(dead_code, reason = "describes the API")]
+pub(crate) enum PriorityInput {
+    Name(Priority),
+    /// 0 to 3: normal; 4 to 6: high; 7 to 9: critical.
+    Number(#[schemars(range(max = PRIORITY_NUMBER_MAX))] u8),
+    Null,
 }
 
 /// A value that is not a valid priority.

@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::geo::{AT_CHARGE_DEG, Bounds, Point};
-use crate::no_fly::{NoFly, NoFlyError};
+use crate::no_fly::{NO_FLY_MAX, NoFly, NoFlyError, NoFlyZone};
 use crate::way::Way;
 
 /// The served area: a rectangle over Rome.
@@ -30,9 +31,10 @@ pub const DEFAULT_GRID_COLS: u32 = 2;
 pub const MAX_GRID_SIDE: u32 = 32;
 
 /// One cell of the grid.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Zone {
     /// `zone N`, N counted row by row from the north-west.
+    #[schemars(example = "zone 0")]
     pub name: String,
     /// Row, 0 = northernmost.
     pub row: u32,
@@ -46,8 +48,9 @@ pub struct Zone {
     pub neighbors: Vec<String>,
 }
 
-/// The whole grid, as kept under [`crate::keys::ZONES_CONFIG`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// The grid of zones over the served area.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Zones")]
 pub struct ZonesConfig {
     /// The served area.
     pub bounds: Bounds,
@@ -57,10 +60,11 @@ pub struct ZonesConfig {
     pub cols: u32,
     /// All zones, row by row from the north-west.
     pub zones: Vec<Zone>,
-    /// Neighbours by zone name: the same fact as [`Zone::neighbors`], as existing scripts read it.
+    /// The `neighbors` of each zone, by its name.
     pub adjacency: BTreeMap<String, Vec<String>>,
-    /// Zones that nobody flies over; absent in JSON when there are none.
+    /// Areas that drones fly around; absent when there are none.
     #[serde(default, skip_serializing_if = "NoFly::is_empty")]
+    #[schemars(with = "Vec<NoFlyZone>", length(max = NO_FLY_MAX))]
     pub no_fly: NoFly,
 }
 

@@ -19,6 +19,7 @@ mod visibility;
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::geo::{AT_CHARGE_DEG, Bounds, Plane, Point, lon_near};
@@ -40,10 +41,11 @@ pub const CORNERS_MAX: usize = 256;
 /// Least length of an edge, least distance between zones, and between parts of one that do not meet: a metre, in km.
 pub const APART_KM: f64 = 0.001;
 
-/// A zone that nobody flies over, as JSON has it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A polygon that no drone flies over.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NoFlyZone {
     /// Its corners in order, in either direction, the first one not repeated at the end.
+    #[schemars(length(min = 3, max = VERTICES_MAX))]
     pub vertices: Vec<Point>,
 }
 
