@@ -1,5 +1,6 @@
 //! The workflow service's settings.
 
+use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
@@ -7,13 +8,14 @@ use clap::{ArgAction, Parser};
 use service::door::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, positive, switch};
+use workflow_api::services::Endpoint;
 
-use crate::database::{self, ServerArgs};
-use crate::services::{self, Service};
+use crate::database::{Choice, ServerArgs};
+use crate::model::services::{ConfiguredServices, check_service};
 
 /// Port of the workflow service unless `LISTEN` says otherwise.
 const DEFAULT_PORT: u16 = 8400;
-/// Variables of the MS09 manager that this service has no use for, and why.
+/// Variables that users of other workflow managers may set, and why this service has no use for them.
 const UNUSED_VARIABLES: [(&[&str], &str); 3] = [
     (&["REDIS_URL", "REDIS_POOL_SIZE"], "the workflow service needs no cache"),
     (
@@ -78,12 +80,24 @@ pub struct Config {
 }
 
 impl Config {
+    pub(crate) fn database(&self) -> Result<Choice, SettingError> {
+        self.db_server.choose(self.database_url.as_deref(), &self.db_file)
+    }
+
     /// The services by name. The first entry for a name wins.
-    pub(crate) fn services(&self) -> Result<services::ConfiguredServices, SettingError> {
-        let read = |text: &String| -> Result<(String, Service), SettingError> {
-            let refuse =
-                |error: String| SettingError::refused("SERVICES (--services)", text, &error, "NAME=http://host:port");
-            services::parse(text).map_err(refuse)
+    pub(crate) fn services(&self) -> Result<ConfiguredServices, SettingError> {
+        let read = |text: &String| {
+            let reject = |error: &dyn Display| {
+                SettingError::refused("SERVICES (--services)", text, &error, "NAME=http://host:port")
+            };
+            let parts = text.trim().split_once('=');
+            let (name, url) = parts.ok_or_else(|| reject(&"NAME=http://HOST:PORT is expected"))?;
+            let endpoint = Endpoint {
+                url: url.to_owned(),
+                token_env: None,
+            };
+            check_service(name, &endpoint).map_err(|error| reject(&error))?;
+            Ok((name.into(), endpoint))
         };
         self.services
             .iter()
@@ -120,7 +134,7 @@ impl Program for Config {
     }
 
     fn validate(&self) -> Result<(), SettingError> {
-        database::choose(self)?;
+        self.database()?;
         self.services().map(drop)
     }
 }

@@ -1,32 +1,30 @@
 //! Crash tests: the program dies between any two transactions. The final effects on services must equal those of a run without faults.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
+use api_common::chain::Chain;
+use clock::{Clock, Timestamp};
+use db::faults::{Died, Fault, Transactions};
+use db::{Database, Transaction};
+use error::{Error, Result};
 use expr::Json;
 use jobs::claim::claim;
-use jobs::faults::{Died, Fault, Transactions};
-use jobs::queue::SettleError;
-use jobs::{Clock, Database, DbError, Handler, Transaction};
+use jobs::{SettleError, TaskHandler};
 use outbound::{Outbound, Rules};
-use requests::Refusal;
-use requests::chain::Chain;
-use requests::stored::json;
 use serde_json::json;
-use service::metrics::Metrics;
+use workflow_api::WorkflowStatus;
 
-use crate::callbacks::Callbacks;
-use crate::caller::{Attempt, Caller};
-use crate::core::attempt::AttemptResult;
-use crate::core::document::Definition;
-use crate::core::event::Purpose;
-use crate::definitions;
-use crate::engine::{CallBody, Engine};
-use crate::job_kinds::CALL;
-use crate::metrics::WorkflowMetrics;
-use crate::sending::Services;
-use crate::starts::Start;
-use crate::tables::TABLES;
+use crate::callbacks::CallbackTokens;
+use crate::client::ServiceClient;
+use crate::engine::{Engine, start};
+use crate::model::attempt::AttemptResult;
+use crate::model::event::Purpose;
+use crate::model::start_request::StartRequest;
+use crate::store::queue::{CallTask, Task};
+use crate::store::{MIGRATIONS, testing};
+use crate::worker::{Attempt, Worker};
 
 /// Mistakes that this test has to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,13 +53,13 @@ impl Shop {
     }
 
     /// `pay` is done without an answer at first, and `ship` is refused.
-    fn call(&mut self, key: &str, body: &CallBody) -> AttemptResult {
-        let request = &body.order.request;
+    fn call(&mut self, key: &str, body: &CallTask) -> AttemptResult {
+        let request = &body.plan.request;
         let is_new = !self.done.contains_key(key);
         if request.path == "ship" {
-            return AttemptResult::Refused("no drone".to_owned());
+            return AttemptResult::Rejected("no drone".to_owned());
         }
-        let is_undo = matches!(body.order.job.purpose, Purpose::Undo(_));
+        let is_undo = matches!(body.plan.job.purpose, Purpose::Undo(_));
         let step = request.path.trim_start_matches("undo-").to_owned();
         self.done.insert(key.to_owned(), (step, is_undo));
         if is_new && request.path == "pay" {
@@ -74,28 +72,25 @@ impl Shop {
 
 struct Program<'a> {
     transactions: Transactions<'a>,
-    caller: Arc<Caller>,
+    worker: Arc<Worker>,
     services: &'a mut Shop,
     mistake: Mistake,
-    /// The time in Unix milliseconds. It continues across crashes.
-    now: &'a mut i64,
+    /// The time continues across crashes.
+    now: &'a mut Timestamp,
 }
 
 impl Program<'_> {
     /// Starts the workflow, unless that was done, and carries it out.
     async fn run(&mut self) -> Result<(), Died> {
-        self.transactions
-            .write(|tx| tx.execute("UPDATE jobs SET state = 'waiting' WHERE state = 'running'", &[]))
-            .await?
-            .unwrap();
-        let engine = Arc::clone(&self.caller.engine);
+        self.transactions.write(testing::requeue_running).await?.unwrap();
+        let engine = Arc::clone(&self.worker.engine);
         let start = move |tx: &mut dyn Transaction| start(&engine, tx);
         if self.mistake == Mistake::CallsTooEarly {
             self.call_before(start.clone()).await;
         }
         self.transactions.write(start).await?.unwrap();
         for claims in 0.. {
-            *self.now += 600_000;
+            *self.now = *self.now + Duration::from_mins(10);
             let now = *self.now;
             let name = format!("worker/{:p}/{claims}/{}", self, self.transactions.left);
             let claimed = self
@@ -107,14 +102,18 @@ impl Program<'_> {
                 return Ok(());
             }
             for job in claimed.jobs {
-                let tried = (job.kind == CALL).then(|| match self.services.call(&job.id, &json(&job.body).unwrap()) {
-                    AttemptResult::Unclear(error) if self.mistake == Mistake::UndoesTooEarly => {
-                        AttemptResult::Refused(error)
-                    }
-                    tried => tried,
-                });
-                let (caller, tried) = (Arc::clone(&self.caller), Arc::new(tried.map(Attempt::from)));
-                let record = move |tx: &mut dyn Transaction| caller.record(tx, &job, Some(&tried), now);
+                let task: Task = job.task().unwrap();
+                let result = match &task {
+                    Task::Call(call) => Some(match self.services.call(&job.id, call) {
+                        AttemptResult::Unclear(error) if self.mistake == Mistake::UndoesTooEarly => {
+                            AttemptResult::Rejected(error)
+                        }
+                        result => result,
+                    }),
+                    _ => None,
+                };
+                let (worker, run) = (Arc::clone(&self.worker), Arc::new((task, result.map(Attempt::from))));
+                let record = move |tx: &mut dyn Transaction| worker.record(tx, &job, &run.0, Some(&run.1), now);
                 match self.transactions.write(record).await? {
                     // `Lost` is right when the first, unanswered try took effect.
                     Ok(_) | Err(SettleError::Lost) => {}
@@ -126,63 +125,48 @@ impl Program<'_> {
     }
 
     /// Makes the first calls of a workflow that is not stored yet.
-    async fn call_before(&mut self, start: impl Fn(&mut dyn Transaction) -> Result<bool, Refusal> + Send + 'static) {
-        let planned = self.transactions.db.write::<(), Refusal>(move |tx| {
-            if !start(tx)? {
-                return Ok(());
+    async fn call_before(&mut self, start: impl Fn(&mut dyn Transaction) -> Result<bool> + Send + 'static) {
+        let (planned, calls) = mpsc::channel();
+        let rolled_back = self.transactions.db.write::<(), Error>(move |tx| {
+            if start(tx)? {
+                planned.send(testing::queued_calls(tx)?).unwrap();
             }
-            let jobs = tx.query("SELECT id, body FROM jobs WHERE kind = 'call'", &[])?;
-            let jobs: Result<Vec<(String, String)>, DbError> =
-                jobs.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect();
-            // The error rolls back the transaction and carries the jobs out.
-            Err(Refusal::Failed(serde_json::to_string(&jobs?).unwrap()))
+            Err(Error::conflict("roll back"))
         });
-        if let Err(Refusal::Failed(jobs)) = planned.await {
-            for (id, body) in serde_json::from_str::<Vec<(String, String)>>(&jobs).unwrap() {
-                self.services.call(&id, &json(&body).unwrap());
-            }
+        rolled_back.await.unwrap_err();
+        for call in calls.try_iter().flatten() {
+            self.services.call(&call.id, &call.body);
         }
     }
 }
 
 /// Starts the workflow under one key. True if it is new.
-fn start(engine: &Engine, tx: &mut dyn Transaction) -> Result<bool, Refusal> {
+fn start(engine: &Engine, tx: &mut dyn Transaction) -> Result<bool> {
     let step = |id: &str, before: &[&str]| {
         json!({ "id": id, "service": "shop", "action": id, "depends_on": before, "retry": { "max_attempts": 1 },
             "compensate": { "action": format!("undo-{id}") } })
     };
     let document =
         json!({ "id": "buy", "steps": [step("reserve", &[]), step("pay", &["reserve"]), step("ship", &["pay"])] });
-    let document = Json::from(document);
-    let definition = Definition::new(&document)?;
-    let start = Start {
-        id: definition.id,
-        version: definition.version,
-        document_hash: definitions::keep(tx, &document, 1)?,
-        input: Json::Null,
-        key: "once".to_owned(),
-        body_hash: String::new(),
-        follows: false,
-        cause: Chain::default(),
-    };
-    Ok(start.start(engine, tx, "o", 1)?.state.is_some())
+    let request = StartRequest::new(document.into(), "once".to_owned(), Chain::default())?;
+    let (_, is_new) = start::requested(engine, tx, &"o".into(), &request, Timestamp::EPOCH)?;
+    Ok(is_new)
 }
 
 /// Injects `fault` into transaction `at`, then lets a second program finish. Returns the services' ledger, and whether the first
 /// program ended before it reached the fault.
 async fn ledger_after(fault: Option<Fault>, at: usize, mistake: Mistake) -> (BTreeMap<(String, bool), usize>, bool) {
     let dir = tempfile::tempdir().unwrap();
-    let db = Database::sqlite(&dir.path().join("a.db"), TABLES).await.unwrap();
+    let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
     let mut services = Shop::default();
     let http = Outbound::new(Rules::default(), None).unwrap();
-    let caller = Arc::new(Caller {
-        services: Services::new(db.clone(), http, &access::Access::default(), Arc::default()),
-        engine: Arc::default(),
-        callbacks: Arc::new(Callbacks::open(&db).await.unwrap()),
+    let worker = Arc::new(Worker {
+        client: ServiceClient::new(db.clone(), http, &access::Access::default(), Arc::default()),
+        engine: Arc::new(Engine::for_tests()),
+        tokens: CallbackTokens::open(&db).await.unwrap(),
         clock: Clock::system(),
-        metrics: WorkflowMetrics::new(&Metrics::new("test")),
     });
-    let (mut reached_the_end, mut now) = (false, 1);
+    let (mut reached_the_end, mut now) = (false, Timestamp::EPOCH);
     for fault in [fault, None] {
         let mut program = Program {
             transactions: Transactions {
@@ -190,7 +174,7 @@ async fn ledger_after(fault: Option<Fault>, at: usize, mistake: Mistake) -> (BTr
                 left: at,
                 fault,
             },
-            caller: Arc::clone(&caller),
+            worker: Arc::clone(&worker),
             services: &mut services,
             mistake,
             now: &mut now,
@@ -199,10 +183,8 @@ async fn ledger_after(fault: Option<Fault>, at: usize, mistake: Mistake) -> (BTr
         reached_the_end |= fault.is_some() && ended && program.transactions.fault.is_some();
         assert!(fault.is_some() || ended);
     }
-    let ended = "SELECT status FROM workflows";
-    let status = db.read::<_, DbError>(move |tx| tx.query(ended, &[])).await.unwrap();
-    let statuses: Vec<String> = status.iter().map(|row| row.get(0).unwrap()).collect();
-    assert_eq!(statuses, ["failed"], "{fault:?} {at}");
+    let statuses = db.read(testing::statuses).await.unwrap();
+    assert_eq!(statuses, [WorkflowStatus::Failed], "{fault:?} {at}");
     (services.ledger(), reached_the_end)
 }
 

@@ -1,19 +1,13 @@
-//! Chooses the database from the settings, and opens it.
+//! Chooses the database from the settings.
 
 use std::net::Ipv6Addr;
 use std::num::NonZeroU16;
+use std::path::Path;
 
-use anyhow::Context;
 use clap::Args;
-use jobs::Database;
-use outbound::tls::client_config;
+use db_service::Location;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use service::auth::keep_closed;
-use service::program::Program;
 use service::settings::SettingError;
-
-use crate::config::Config;
-use crate::tables::TABLES;
 
 const DEFAULT_PORT: u16 = 5432;
 /// The characters to percent-encode in a part of a URL: all but the unreserved ones.
@@ -44,71 +38,40 @@ pub struct ServerArgs {
     pub db_password: Option<String>,
 }
 
-/// The database that the settings name.
-#[derive(Debug, PartialEq, Eq)]
-enum Location {
-    File,
-    /// From `DATABASE_URL`
-    Url(String),
-    /// From `DB_HOST` and the other parts, as a URL
-    Parts(String),
-}
-
 /// The database to use, and a warning about settings that it leaves without effect.
 #[derive(Debug)]
 pub(crate) struct Choice {
-    location: Location,
-    warning: Option<String>,
-}
-
-/// # Errors
-/// `DB_HOST` is to be used, and one of its parts is missing or invalid.
-pub(crate) fn choose(config: &Config) -> Result<Choice, SettingError> {
-    let (server, file) = (&config.db_server, &config.db_file);
-    let (location, reason) = match (&config.database_url, &server.db_host) {
-        (Some(url), _) => (Location::Url(url.clone()), "DATABASE_URL is set".to_owned()),
-        (None, None) => (Location::File, "DB_HOST is not set".to_owned()),
-        // Switching to an empty server would abandon the workflows in the file.
-        (None, Some(_)) if file.metadata().is_ok_and(|file| file.len() > 0) => {
-            let reason = format!(
-                "the SQLite database {} exists; move it away to use PostgreSQL",
-                file.display()
-            );
-            (Location::File, reason)
-        }
-        (None, Some(host)) => {
-            return Ok(Choice {
-                location: Location::Parts(server.url(host)?),
-                warning: None,
-            });
-        }
-    };
-    let ignored = server.given().join(", ");
-    let warning = (!ignored.is_empty()).then(|| format!("{ignored}: ignored, because {reason}"));
-    Ok(Choice { location, warning })
-}
-
-/// Opens the database and brings its tables up to date.
-pub(crate) async fn open(config: &Config) -> anyhow::Result<Database> {
-    let Choice { location, warning } = choose(config)?;
-    if let Some(warning) = warning {
-        tracing::warn!("{warning}");
-    }
-    let postgres = async |url: &str| {
-        let tls = client_config(config.ca_file.as_deref())?;
-        Database::postgres(url, Config::NAME, TABLES, tls).await
-    };
-    match location {
-        Location::File => {
-            keep_closed(&config.door.security, &config.db_file)?;
-            Database::sqlite(&config.db_file, TABLES).await
-        }
-        Location::Url(url) => postgres(&url).await,
-        Location::Parts(url) => postgres(&url).await.context("the server in DB_HOST (--db-host)"),
-    }
+    pub(crate) location: Location,
+    pub(crate) warning: Option<String>,
 }
 
 impl ServerArgs {
+    /// # Errors
+    /// `DB_HOST` is to be used, and one of its parts is missing or invalid.
+    pub(crate) fn choose(&self, url: Option<&str>, file: &Path) -> Result<Choice, SettingError> {
+        let (location, reason) = match (url, &self.db_host) {
+            (Some(url), _) => (Location::Url(url.to_owned()), "DATABASE_URL is set".to_owned()),
+            (None, None) => (Location::File(file.to_owned()), "DB_HOST is not set".to_owned()),
+            // Switching to an empty server would abandon the workflows in the file.
+            (None, Some(_)) if file.metadata().is_ok_and(|file| file.len() > 0) => {
+                let reason = format!(
+                    "the SQLite database {} exists; move it away to use PostgreSQL",
+                    file.display()
+                );
+                (Location::File(file.to_owned()), reason)
+            }
+            (None, Some(host)) => {
+                return Ok(Choice {
+                    location: Location::Parts(self.url(host)?),
+                    warning: None,
+                });
+            }
+        };
+        let ignored = self.given().join(", ");
+        let warning = (!ignored.is_empty()).then(|| format!("{ignored}: ignored, because {reason}"));
+        Ok(Choice { location, warning })
+    }
+
     /// The names of the variables that are set.
     fn given(&self) -> Vec<&'static str> {
         let all = [
@@ -164,15 +127,15 @@ impl ServerArgs {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use service::settings::try_parse_from;
 
     use super::*;
+    use crate::Config;
 
     fn chosen(file: &Path, flags: &str) -> Result<Choice, SettingError> {
         let args = ["workflow", "--db-file", file.to_str().unwrap()];
-        choose(&try_parse_from(args.into_iter().chain(flags.split_whitespace())).unwrap())
+        let config: Config = try_parse_from(args.into_iter().chain(flags.split_whitespace())).unwrap();
+        config.database()
     }
 
     #[test]
@@ -214,7 +177,7 @@ mod tests {
         for (flags, location, warning) in [
             (
                 "--db-host=a --db-password=b",
-                Location::File,
+                Location::File(file.path().to_owned()),
                 "DB_HOST, DB_PASSWORD: ignored, because the SQLite",
             ),
             (
@@ -224,7 +187,7 @@ mod tests {
             ),
             (
                 "--db-port=tcp://db:5432",
-                Location::File,
+                Location::File(file.path().to_owned()),
                 "DB_PORT: ignored, because DB_HOST",
             ),
         ] {

@@ -1,93 +1,73 @@
 //! `/workflow-definitions`
 
-use std::sync::Arc;
-
-use axum::extract::State;
+use error::Error;
 use http::StatusCode;
-use serde::{Deserialize, Serialize};
-use service::auth::Principal;
 use service::http::{ApiError, Json, Path};
+use workflow_api::definitions::{AddedDefinition, ChangedDefinition, DefinitionList, StatusChange, VersionList};
+use workflow_api::{DefinitionId, DefinitionStatus};
 
-use super::{Answer, App};
-use crate::core::document::Definition;
-use crate::definitions::{self, DefinitionStatus, Version};
-
-/// The response to `POST /workflow-definitions`.
-#[derive(Debug, Serialize)]
-pub(super) struct Added {
-    id: String,
-    version: String,
-    warnings: Vec<String>,
-}
+use super::app::{AppState, JsonResult, Owner};
+use crate::engine::definitions;
+use crate::model::definition::Definition;
+use crate::store;
 
 pub(super) async fn add(
-    State(app): State<Arc<App>>,
-    principal: Principal,
+    app: AppState,
+    Owner(owner): Owner,
     Json(document): Json<expr::Json>,
-) -> Result<(StatusCode, Json<Added>), ApiError> {
+) -> Result<(StatusCode, Json<AddedDefinition>), ApiError> {
     let definition = Definition::new(&document)?;
-    let (configured, now) = (Arc::clone(&app.configured), app.clock.now());
-    let (is_new, added) = app
-        .store
-        .write(move |tx| {
-            let owner = &principal.tenant;
-            let is_new = definitions::store(tx, owner, &definition, &document, now)?;
-            let mut warnings = definitions::warnings(tx, &configured, owner, &definition)?;
-            warnings.extend(definition.time_warnings(now));
-            let (id, version) = (definition.id.clone(), definition.version.clone());
-            Ok((is_new, Added { id, version, warnings }))
-        })
-        .await?;
-    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
-    Ok((status, Json(added)))
+    app.write(move |engine, tx, now| {
+        let existing = definitions::add(tx, &owner, &definition, &document, now)?;
+        let added = AddedDefinition {
+            id: definition.id.clone(),
+            version: definition.version.clone(),
+            warnings: definitions::warnings(engine, tx, &owner, &definition, existing.as_ref(), now)?,
+        };
+        Ok((existing.map_or(StatusCode::CREATED, |_| StatusCode::OK), Json(added)))
+    })
+    .await
 }
 
-/// The response to `GET /workflow-definitions`.
-#[derive(Debug, Serialize)]
-pub(super) struct DefinitionList {
-    definitions: Vec<Version>,
-}
-
-pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal) -> Result<Json<DefinitionList>, ApiError> {
-    let found = app.store.read(move |tx| definitions::list(tx, &principal.tenant, None));
-    let definitions = found.await?;
+pub(super) async fn list(app: AppState, Owner(owner): Owner) -> JsonResult<DefinitionList> {
+    let definitions = app.read(move |_, tx| Ok(store::definitions::list(tx, &owner)?)).await?;
     Ok(Json(DefinitionList { definitions }))
 }
 
-/// The response to `GET /workflow-definitions/{id}`.
-#[derive(Debug, Serialize)]
-pub(super) struct VersionList {
-    id: String,
-    versions: Vec<Version>,
-}
-
 pub(super) async fn versions(
-    State(app): State<Arc<App>>,
-    principal: Principal,
-    Path(id): Path<String>,
-) -> Result<Json<VersionList>, ApiError> {
-    let wanted = id.clone();
-    let found = app
-        .store
-        .read(move |tx| definitions::list(tx, &principal.tenant, Some(&wanted)));
-    let versions = found.await?;
-    Ok(Json(VersionList { id, versions }))
-}
-
-/// The body of `PUT /workflow-definitions/{id}/{version}`.
-#[derive(Debug, Deserialize)]
-pub(super) struct Change {
-    status: DefinitionStatus,
+    app: AppState,
+    Owner(owner): Owner,
+    Path(id): Path<DefinitionId>,
+) -> JsonResult<VersionList> {
+    app.read(move |_, tx| {
+        let mut versions = store::definitions::versions(tx, &owner, &id)?;
+        if versions.is_empty() {
+            return Err(Error::not_found(format!("no workflow {id:?}")));
+        }
+        if let Some(newest) = versions
+            .iter_mut()
+            .find(|version| version.status == DefinitionStatus::Active)
+        {
+            newest.warnings = Definition::stored(&newest.document)?.warnings;
+        }
+        let id = id.clone();
+        Ok(Json(VersionList { id, versions }))
+    })
+    .await
 }
 
 pub(super) async fn set_status(
-    State(app): State<Arc<App>>,
-    principal: Principal,
-    Path((id, version)): Path<(String, String)>,
-    Json(change): Json<Change>,
-) -> Answer {
-    let changed = app
-        .store
-        .write(move |tx| definitions::set_status(tx, &principal.tenant, &id, &version, change.status));
-    changed.await.map(Json)
+    app: AppState,
+    Owner(owner): Owner,
+    Path((id, version)): Path<(DefinitionId, String)>,
+    Json(StatusChange { status }): Json<StatusChange>,
+) -> JsonResult<ChangedDefinition> {
+    app.write(move |_, tx, _| {
+        if !store::definitions::set_status(tx, &owner, &id, &version, status)? {
+            return Err(Error::not_found(format!("no version {version:?} of a workflow {id:?}")));
+        }
+        let (id, version) = (id.clone(), version.clone());
+        Ok(Json(ChangedDefinition { id, version, status }))
+    })
+    .await
 }

@@ -1,89 +1,66 @@
 //! `POST /events`: receives external events, including webhooks from the distributor.
 
-use std::sync::Arc;
-
-use axum::extract::State;
-use http::{HeaderMap, StatusCode};
-use requests::Refusal;
-use requests::chain::Chain;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
-use serde_json::{Value, json};
-use service::auth::Principal;
-use service::http::{ApiError, Json, Warnings};
+use api_common::chain::Chain;
+use error::Error;
+use http::HeaderMap;
+use service::http::{Accepted, ApiError, Json, Warnings};
 use uuid::Uuid;
+use workflow_api::events::{EventReceipt, NewEvent, ReceiptStatus};
 
-use super::App;
-use crate::external_events::ExternalEvent;
-use crate::triggers;
+use super::app::{AppState, Owner};
+use crate::engine::events;
+use crate::model::external::ExternalEvent;
+use crate::store;
 
 /// The header with the id of a webhook message.
 const WEBHOOK_ID: &str = "webhook-id";
 
-/// The body. A webhook has a `type`, and its `data.id` is the key.
-#[derive(Debug, Deserialize)]
-pub(super) struct Body {
-    id: Option<String>,
-    event: Option<String>,
-    #[serde(rename = "type")]
-    kind: Option<String>,
-    key: Option<expr::Json>,
-    #[serde(default)]
-    data: expr::Json,
-    /// Every webhook has one. An event counts from its arrival.
-    timestamp: Option<IgnoredAny>,
-}
-
 pub(super) async fn receive(
-    State(app): State<Arc<App>>,
-    principal: Principal,
+    app: AppState,
+    Owner(owner): Owner,
     warnings: Warnings,
     headers: HeaderMap,
-    Json(body): Json<Body>,
-) -> Result<(StatusCode, Json<Value>), ApiError> {
+    Json(body): Json<NewEvent>,
+) -> Result<Accepted<EventReceipt>, ApiError> {
     app.need_room()?;
-    let webhook_id = headers
-        .get(WEBHOOK_ID)
-        .and_then(|id| id.to_str().ok())
-        .map(str::to_owned);
     let cause = Chain::from_headers(&headers)?;
-    if body.event.is_some() && body.kind.is_some() && body.event != body.kind {
-        warnings.add("type is ignored, because event names the event");
-    }
-    if body.kind.is_none() && body.timestamp.is_some() {
-        warnings.add("timestamp is ignored: an event counts from its arrival");
-    }
-    let name = body.event.or(body.kind);
-    let name = name.ok_or_else(|| Refusal::invalid("event", "missing; expected the name of the event"))?;
-    let key = match body.key.unwrap_or_else(|| body.data["id"].clone()) {
-        expr::Json::Null => String::new(),
-        expr::Json::String(key) => key,
-        expr::Json::Number(key) => key.to_string(),
-        other => return Err(Refusal::invalid("key", format!("{other}; expected a text")).into()),
-    };
-    let event = ExternalEvent {
-        id: body.id.or(webhook_id).unwrap_or_else(|| Uuid::now_v7().to_string()),
-        name,
-        key,
-        data: body.data,
-    };
-    event.check()?;
-    let now = app.clock.now();
+    let event = read_event(body, &headers, &warnings)?;
     let id = event.id.clone();
-    let is_conflicting = app
-        .store
-        .write(move |tx| {
-            if event.happen(tx, &principal.tenant, now)? {
-                triggers::enqueue(tx, &principal.tenant, &event, &cause, false, now)?;
-                return Ok(false);
-            }
-            Ok(event.differs_from_stored(tx, &principal.tenant)?)
-        })
-        .await?;
-    if is_conflicting {
+    let differs = app.write(move |_, tx, now| {
+        if events::publish(tx, &owner, &event, now)? {
+            events::trigger(tx, &owner, &event, &cause, false, now)?;
+            return Ok(false);
+        }
+        let earlier = store::events::find(tx, &owner, &event.name, &event.id)?;
+        Ok(earlier.is_some_and(|earlier| earlier.key != event.key || earlier.data.0 != event.data))
+    });
+    if differs.await? {
         warnings.add(format!(
             "this event is ignored as a duplicate: an earlier one with the same name has the id {id:?}, but another key or other data; give each event its own id"
         ));
     }
-    Ok((StatusCode::ACCEPTED, Json(json!({ "id": id, "status": "accepted" }))))
+    let status = ReceiptStatus::Accepted;
+    Ok(Accepted(EventReceipt { id, status }))
+}
+
+fn read_event(body: NewEvent, headers: &HeaderMap, warnings: &Warnings) -> error::Result<ExternalEvent> {
+    if body.event.is_some() && body.r#type.is_some() && body.event != body.r#type {
+        warnings.add("type is ignored, because event names the event");
+    }
+    if body.r#type.is_none() && body.timestamp.is_some() {
+        warnings.add("timestamp is ignored: an event counts from its arrival");
+    }
+    let name = body.event.or(body.r#type);
+    let name = name.ok_or_else(|| Error::invalid("event", "missing; expected the name of the event"))?;
+    let key = match body.key.unwrap_or_else(|| body.data["id"].clone()) {
+        expr::Json::Null => String::new(),
+        expr::Json::String(key) => key,
+        expr::Json::Number(key) => key.to_string(),
+        other => return Err(Error::invalid("key", format!("{other}; expected a text"))),
+    };
+    let id = body.id.or_else(|| Some(headers.get(WEBHOOK_ID)?.to_str().ok()?.into()));
+    let (id, data) = (id.unwrap_or_else(|| Uuid::now_v7().to_string().into()), body.data);
+    let event = ExternalEvent { id, name, key, data };
+    event.check()?;
+    Ok(event)
 }

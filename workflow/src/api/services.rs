@@ -1,68 +1,62 @@
 //! `/services`
 
-use std::sync::Arc;
-
-use axum::extract::State;
-use requests::Refusal;
-use serde_json::{Value, json};
-use service::auth::Principal;
+use error::Error;
 use service::http::{Json, Path};
+use workflow_api::ServiceName;
+use workflow_api::services::{Endpoint, RemovedService, Service, ServiceList};
 
-use super::{Answer, App};
-use crate::engine::lane_of;
-use crate::services::{self, Service};
+use super::app::{AppState, JsonResult, Owner};
+use crate::model::services::check_service;
+use crate::store::queue::call_lane;
+use crate::store::services;
 
-fn shown(name: &str, service: &Service) -> Value {
-    json!({ "name": name, "url": service.url, "token_env": service.token_env })
+pub(super) async fn list(app: AppState, Owner(owner): Owner) -> JsonResult<ServiceList> {
+    let services = app
+        .read(move |engine, tx| Ok(services::list(tx, &engine.configured, &owner)?))
+        .await?;
+    Ok(Json(ServiceList { services }))
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, principal: Principal) -> Answer {
-    let configured = Arc::clone(&app.configured);
-    let found = app
-        .store
-        .read(move |tx| Ok(services::all(tx, &configured, &principal.tenant)?));
-    let found = found.await?;
-    let services: Vec<Value> = found.iter().map(|(name, service)| shown(name, service)).collect();
-    Ok(Json(json!({ "services": services })))
-}
-
-pub(super) async fn one(State(app): State<Arc<App>>, principal: Principal, Path(name): Path<String>) -> Answer {
-    let configured = Arc::clone(&app.configured);
-    let found = app.store.read(move |tx| {
-        let found = services::find(tx, &configured, &principal.tenant, &name)?;
-        let found = found.ok_or_else(|| Refusal::NotFound(format!("no service {name:?}")))?;
-        Ok(shown(&name, &found))
-    });
-    found.await.map(Json)
+pub(super) async fn show(app: AppState, Owner(owner): Owner, Path(name): Path<ServiceName>) -> JsonResult<Service> {
+    app.read(
+        move |engine, tx| match services::find(tx, &engine.configured, &owner, &name)? {
+            Some(endpoint) => Ok(Json(Service::new(name.clone(), endpoint))),
+            None => Err(Error::not_found(format!("no service {name:?}"))),
+        },
+    )
+    .await
 }
 
 pub(super) async fn register(
-    State(app): State<Arc<App>>,
-    principal: Principal,
-    Path(name): Path<String>,
-    Json(service): Json<Service>,
-) -> Answer {
-    service.check(&name)?;
-    let now = app.clock.now();
-    let stored = app.store.write(move |tx| {
-        service.store(&name, tx, &principal.tenant)?;
+    app: AppState,
+    Owner(owner): Owner,
+    Path(name): Path<ServiceName>,
+    Json(endpoint): Json<Endpoint>,
+) -> JsonResult<Service> {
+    check_service(&name, &endpoint)?;
+    let registered = app.write(move |_, tx, now| {
+        services::register(tx, &owner, &name, &endpoint)?;
         // Calls that wait for this service can run now, so end the lane's pause.
-        jobs::queue::resume(tx, &lane_of(&principal.tenant, &name), now)?;
-        Ok(shown(&name, &service))
+        jobs::queue::resume(tx, &call_lane(&owner, &name), now)?;
+        Ok(Service::new(name.clone(), endpoint.clone()))
     });
-    let stored = stored.await.map(Json);
-    app.services.forget();
-    stored
+    let registered = registered.await;
+    app.client.clear_cache();
+    registered.map(Json)
 }
 
-pub(super) async fn remove(State(app): State<Arc<App>>, principal: Principal, Path(name): Path<String>) -> Answer {
-    let removed = app.store.write(move |tx| {
-        if services::remove(tx, &principal.tenant, &name)? {
-            return Ok(json!({ "removed": name }));
+pub(super) async fn remove(
+    app: AppState,
+    Owner(owner): Owner,
+    Path(name): Path<ServiceName>,
+) -> JsonResult<RemovedService> {
+    let removed = app.write(move |_, tx, _| {
+        if !services::remove(tx, &owner, &name)? {
+            return Err(Error::not_found(format!("no service {name:?} was registered")));
         }
-        Err(Refusal::NotFound(format!("no service {name:?} was registered")))
+        Ok(RemovedService { removed: name.clone() })
     });
-    let removed = removed.await.map(Json);
-    app.services.forget();
-    removed
+    let removed = removed.await;
+    app.client.clear_cache();
+    removed.map(Json)
 }

@@ -1,43 +1,29 @@
 //! `/webhooks`: subscriptions to workflow events. The distributor sends the messages.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
+use api_common::chain::Chain;
+use api_common::checks::hash_of;
 use axum::response::{IntoResponse, Response};
+use distributor_api::destination::{ConfigurationChange, DestinationChange, NewDestination, Protocol};
+use error::Error;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method};
-use requests::chain::Chain;
-use requests::checks::hash_of;
-use serde::Deserialize;
-use serde_json::json;
-use service::auth::Principal;
 use service::http::{ApiError, Json, Warnings};
+use workflow_api::events::Webhook;
 
-use super::{App, reject_ignored_limits};
-use crate::caller::DISTRIBUTOR;
-use crate::core::attempt::AttemptResult;
-use crate::sending::Sending;
+use super::app::{AppState, Owner, reject_ignored_limits};
+use crate::client::ServiceRequest;
+use crate::model::attempt::AttemptResult;
+use crate::model::services::DISTRIBUTOR;
 
 /// How long the distributor may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A subscription: a URL and its event patterns. `*` matches any text.
-#[derive(Debug, Deserialize)]
-pub(super) struct Webhook {
-    url: String,
-    #[serde(default = "all")]
-    events: Vec<String>,
-}
-
-fn all() -> Vec<String> {
-    vec!["workflow_*".to_owned()]
-}
-
-/// Registers a destination. The answer is the distributor's.
+/// Registers a destination. The distributor's response is passed on unchanged.
 pub(super) async fn register(
-    State(app): State<Arc<App>>,
-    principal: Principal,
+    app: AppState,
+    Owner(owner): Owner,
     warnings: Warnings,
     Json(webhook): Json<Webhook>,
 ) -> Result<Response, ApiError> {
@@ -46,13 +32,20 @@ pub(super) async fn register(
         warnings.add("events is empty, so the URL receives no events; leave it out for all events of workflows");
     }
     let name = format!("workflow-{}", &hash_of(&webhook.url)[..16]);
-    let destination = expr::Json::from(json!({
-        "name": name,
-        "protocol": "REST",
-        "configuration": { "endpoint": webhook.url, "events": webhook.events },
-    }));
-    let sent = Sending {
-        owner: &principal.tenant,
+    let destination = DestinationChange {
+        name: Some(name.clone()),
+        protocol: Some(Protocol::Rest),
+        configuration: Some(ConfigurationChange {
+            endpoint: Some(webhook.url),
+            events: Some(webhook.events),
+            ..ConfigurationChange::default()
+        }),
+        ..DestinationChange::default()
+    };
+    let mut destination = expr::Json::from_serialize(&NewDestination(destination)).map_err(Error::internal)?;
+    remove_nulls(&mut destination);
+    let sent = ServiceRequest {
+        owner: &owner,
         service: DISTRIBUTOR,
         method: Method::POST,
         path: "destinations/register",
@@ -62,15 +55,23 @@ pub(super) async fn register(
         chain: &Chain::default(),
         headers: HeaderMap::new(),
     };
-    match app.services.send(sent).await {
+    match app.client.send(sent).await {
         Ok(reply) => {
             let json = (CONTENT_TYPE, HeaderValue::from_static("application/json"));
             Ok((reply.status, [json], reply.body).into_response())
         }
         Err(AttemptResult::Unclear(error)) => Err(ApiError::outcome_unknown(format!("the distributor: {error}"))),
-        Err(AttemptResult::Away { error, .. }) => {
+        Err(AttemptResult::Unavailable { error, .. }) => {
             Err(ApiError::unavailable(format!("the distributor: {error}")).retry_after_sec(1))
         }
         Err(other) => Err(ApiError::internal(format!("the distributor: {other:?}"))),
+    }
+}
+
+/// Leaves out the fields that are not set, of which a distributor of another version may not know all.
+fn remove_nulls(json: &mut expr::Json) {
+    if let Some(fields) = json.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+        fields.values_mut().for_each(remove_nulls);
     }
 }

@@ -1,9 +1,12 @@
 //! Workflows that cause one another come to an end, and say why.
 
-use requests::chain::WORKFLOWS_MAX;
+use api_common::chain::WORKFLOWS_MAX;
 use reqwest::Method;
 use serde_json::{Value, json};
 use service::testing::eventually;
+use workflow_api::WorkflowId;
+use workflow_api::WorkflowStatus::{Completed, Failed};
+use workflow_api::workflows::Progress;
 
 use super::program::Workflows;
 use super::shop::Shop;
@@ -26,32 +29,21 @@ async fn with(definitions: &[Value]) -> Workflows {
     workflows
 }
 
-async fn start(workflows: &Workflows, definition: &str) -> String {
+async fn start(workflows: &Workflows, definition: &str) -> WorkflowId {
     let body = json!({ "workflow_definition_id": definition, "input": {} });
-    let (status, answer) = workflows.call(Method::POST, "/workflows", body).await;
-    assert_eq!(status, 201, "{answer}");
-    answer["workflow_id"].as_str().unwrap().to_owned()
+    workflows.start_workflow(body).await.workflow_id
 }
 
 /// Waits until no job is left that could start anything. Returns the number of workflows, and those that a limit stopped.
-async fn at_rest(workflows: &Workflows) -> (usize, Vec<Value>) {
+async fn at_rest(workflows: &Workflows) -> (usize, Vec<Progress>) {
     eventually("no job is left", async || (!workflows.has_open_jobs()).then_some(())).await;
-    let list = workflows.get("/workflows?limit=1000").await;
-    let ids: Vec<&Value> = list["items"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|item| &item["workflow_id"])
-        .collect();
+    let items = workflows.list("limit=1000").await.items;
+    let ids: Vec<_> = items.iter().map(|item| &item.workflow_id).collect();
     let body = json!({ "workflow_ids": ids });
-    let (_, all) = workflows.call(Method::POST, "/workflows/bulk/status", body).await;
-    let is_stopped = |one: &&Value| {
-        one["reason"]
-            .as_str()
-            .is_some_and(|reason| reason.contains("the chain is too"))
-    };
-    let stopped = all["results"].as_array().unwrap().iter().filter(is_stopped);
-    (ids.len(), stopped.cloned().collect())
+    let (_, mut all) = workflows.call(Method::POST, "/workflows/bulk/status", body).await;
+    let mut stopped: Vec<Progress> = serde_json::from_value(all["results"].take()).unwrap();
+    stopped.retain(|one| one.reason.as_ref().is_some_and(|why| why.contains("the chain is too")));
+    (ids.len(), stopped)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,7 +57,7 @@ async fn a_trigger_that_starts_a_failing_child_ends() {
     let first = start(&workflows, "child").await;
     let (count, stopped) = at_rest(&workflows).await;
     assert_eq!((count, stopped.len()), (WORKFLOWS_MAX, 1), "{stopped:?}");
-    assert!(stopped[0]["reason"].as_str().unwrap().contains(&first), "{stopped:?}");
+    assert!(stopped[0].reason.as_ref().unwrap().contains(&*first), "{stopped:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -75,14 +67,11 @@ async fn a_workflow_that_posts_its_own_trigger_ends_and_a_person_can_go_on() {
     start(&workflows, "tick").await;
     let (count, stopped) = at_rest(&workflows).await;
     assert_eq!((count, stopped.len()), (WORKFLOWS_MAX + 1, 1));
-    assert_eq!(
-        [&stopped[0]["status"], &stopped[0]["progress"]],
-        [&json!("failed"), &json!(0.0)]
-    );
+    assert_eq!((stopped[0].status, stopped[0].progress), (Failed, 0.0));
 
-    let id = stopped[0]["workflow_id"].as_str().unwrap();
+    let id = &stopped[0].workflow_id;
     assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
-    workflows.wait(id, "completed").await;
+    workflows.wait(id, Completed).await;
     assert_eq!(at_rest(&workflows).await.0, 2 * WORKFLOWS_MAX + 1);
 }
 
@@ -106,11 +95,10 @@ async fn a_loop_in_which_each_starts_two_ends_early() {
     let workflows = with(&[json!({ "id": "twins", "steps": [step] })]).await;
     start(&workflows, "twins").await;
     assert_eq!(at_rest(&workflows).await.0, 201);
-    let newest = workflows.get("/workflows?limit=1").await;
-    let id = newest["items"][0]["workflow_id"].as_str().unwrap();
-    let status = workflows.wait(id, "completed").await;
-    let rejection = &status["steps"]["a"]["result"]["results"][0];
-    assert_eq!(rejection["details"]["field"], "chain", "{status}");
+    let newest = workflows.list("limit=1").await;
+    let status = workflows.wait(&newest.items[0].workflow_id, Completed).await;
+    let rejection = &status.steps["a"].result["results"][0];
+    assert_eq!(rejection["details"]["field"], "chain", "{status:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -121,13 +109,9 @@ async fn a_trigger_whose_condition_fails_is_shown() {
     let event = json!({ "event": "paid", "data": { "amount": {} } });
     assert_eq!(workflows.call(Method::POST, "/events", event).await.0, 202);
     let id = eventually("it is listed", async || {
-        let list = workflows.get("/workflows").await;
-        list["items"][0]["workflow_id"].as_str().map(str::to_owned)
+        let list = workflows.list("").await;
+        list.items.first().map(|item| item.workflow_id.clone())
     })
     .await;
-    let status = workflows.wait(&id, "failed").await;
-    assert!(
-        status["reason"].as_str().unwrap().contains("trigger.condition"),
-        "{status}"
-    );
+    workflows.wait_for_failure(&id, "trigger.condition").await;
 }

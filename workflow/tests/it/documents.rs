@@ -5,6 +5,9 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::{Value, json};
 use service::testing::eventually;
+use workflow_api::StepStatus;
+use workflow_api::WorkflowStatus::{Completed, Failed};
+use workflow_api::workflows::LogEvent;
 
 use super::program::Workflows;
 use super::shop::{Answer, Shop};
@@ -27,15 +30,11 @@ async fn an_event_that_came_two_steps_early_is_not_missed() {
     let id = workflows.begin(steps, Value::Null).await;
     send_event(&workflows, json!({ "event": "paid", "data": { "amount": 1 } })).await;
     send_event(&workflows, json!({ "event": "go" })).await;
-    let status = workflows.wait(&id, "failed").await;
-    assert!(
-        status["reason"].as_str().unwrap().contains("not the expected one"),
-        "{status}"
-    );
+    workflows.wait_for_failure(&id, "not the expected one").await;
     // The rejected event is used up, and one that comes before the retry counts.
     send_event(&workflows, json!({ "event": "paid", "data": { "amount": 100 } })).await;
     assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
-    workflows.wait(&id, "completed").await;
+    workflows.wait(&id, Completed).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -59,8 +58,8 @@ async fn a_step_sees_the_end_of_another_workflow_whenever_it_comes() {
     let decide = format!("/workflows/{}/steps/ask/decide", children[0]);
     let approval = json!({ "decision": "approve" });
     assert_eq!(workflows.call(Method::POST, &decide, approval).await.0, 200);
-    let status = workflows.wait(&parent, "completed").await;
-    let ids = ["first", "second"].map(|step| status["steps"][step]["result"]["id"].clone());
+    let status = workflows.wait(&parent, Completed).await;
+    let ids = ["first", "second"].map(|step| status.steps[step].result["id"].clone());
     assert_eq!(json!(ids), json!(children));
 }
 
@@ -74,8 +73,8 @@ async fn the_winner_of_a_join_ends_the_workflow() {
         { "id": "ship", "service": "shop", "action": "ship", "depends_on": ["card", "transfer"], "join": "any" },
     ]);
     let id = workflows.begin(steps, Value::Null).await;
-    let status = workflows.wait(&id, "completed").await;
-    assert_eq!(status["steps"]["transfer"]["status"], "cancelled");
+    let status = workflows.wait(&id, Completed).await;
+    assert_eq!(status.steps["transfer"].status, StepStatus::Cancelled);
     assert!(shop.requests("refund").is_empty());
 }
 
@@ -90,9 +89,9 @@ async fn a_retry_ships_with_the_id_of_the_new_charge() {
     let charge = json!({ "id": "charge", "service": "shop", "action": "charge", "compensate": { "action": "refund" } });
     let steps = json!([charge, step("invoice", "charge"), step("ship", "invoice")]);
     let id = workflows.begin(steps, Value::Null).await;
-    workflows.wait(&id, "failed").await;
+    workflows.wait(&id, Failed).await;
     assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
-    workflows.wait(&id, "completed").await;
+    workflows.wait(&id, Completed).await;
     for path in ["invoice", "ship"] {
         let bodies: Vec<Value> = shop.requests(path).into_iter().map(|request| request.body).collect();
         assert_eq!(bodies, [1, 2], "{path}");
@@ -112,17 +111,16 @@ async fn a_poll_outlasts_404_and_its_warnings_reach_the_log() {
     let steps = json!([{ "id": "a", "service": "shop", "action": "get stock", "every": "100ms",
         "until": "result.n < 100", "expect": "result.missing is none" }]);
     let id = workflows.begin(steps, Value::Null).await;
-    let step = &workflows.wait(&id, "completed").await["steps"]["a"];
-    assert_eq!((&step["result"]["n"], &step["error"]), (&json!("5.00"), &Value::Null));
+    let step = &workflows.wait(&id, Completed).await.steps["a"];
+    assert_eq!((step.result["n"].as_str(), &step.error), (Some("5.00"), &None));
     assert!(shop.requests("stock").iter().all(|request| request.method == "GET"));
-    let details = workflows.get(&format!("/workflows/{id}")).await;
-    let log = details["log"].as_array().unwrap();
-    let warning = log.iter().find(|line| line["event"] == "warning").unwrap();
+    let log = workflows.details(&id).await.log;
+    let warning = log.into_iter().find(|entry| entry.event == LogEvent::Warning).unwrap();
     assert_eq!(
-        (&warning["step"], &warning["details"]),
-        (&json!("a"), &step["warnings"][0])
+        (warning.step, warning.details.as_ref()),
+        (Some("a".into()), step.warnings.first())
     );
-    assert!(warning["details"].as_str().unwrap().contains("many"), "{warning}");
+    assert!(step.warnings[0].contains("many"), "{step:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -137,15 +135,12 @@ async fn an_expression_beyond_a_bound_fails_its_workflow_and_no_other() {
         .begin(after_a_wait("${['a'*input]*100000}"), json!(60_000))
         .await;
     let small = workflows.begin(after_a_wait("${['a'*input]*2}"), json!(2)).await;
-    let status = workflows.wait(&large, "failed").await;
+    let status = workflows.wait(&large, Failed).await;
     assert!(
-        status["steps"]["a"]["error"]
-            .as_str()
-            .unwrap()
-            .starts_with("its parameters"),
-        "{status}"
+        status.steps["a"].error.as_ref().unwrap().starts_with("its parameters"),
+        "{status:?}"
     );
-    workflows.wait(&small, "completed").await;
+    workflows.wait(&small, Completed).await;
     assert_eq!(shop.requests("a")[0].body, json!(["aa", "aa"]));
 }
 
@@ -180,7 +175,7 @@ async fn numbers_keep_their_digits_in_documents_and_events() {
         "{stored}"
     );
     let start = json!({ "workflow_definition_id": "exact" });
-    let (_, started) = workflows.call(Method::POST, "/workflows", start).await;
+    let started = workflows.start_workflow(start).await;
     post(
         "/events",
         format!(r#"{{"event":"paid","key":"{LONG}","data":{{"price":1.10}}}}"#),
@@ -188,7 +183,7 @@ async fn numbers_keep_their_digits_in_documents_and_events() {
     .await;
     let request = eventually("it was called", async || shop.requests("a").pop()).await;
     assert_eq!(request.target, format!("/api/a?fixed={LONG}&price=1.10"));
-    let details = get(&format!("/workflows/{}", started["workflow_id"].as_str().unwrap())).await;
+    let details = get(&format!("/workflows/{}", started.workflow_id)).await;
     assert!(
         details.contains(r#""result":{"price":1.10}"#) && details.contains(LONG),
         "{details}"
@@ -211,7 +206,7 @@ async fn mistakes_are_named_wherever_a_document_is_used() {
         let (status, accepted) = workflows.call(Method::POST, path, document("timout")).await;
         assert_eq!((status, &accepted["warnings"]), (201, &warning));
     }
-    let stored = workflows.get("/workflow-definitions/x").await;
+    let stored: Value = workflows.get("/workflow-definitions/x").await;
     assert_eq!(stored["versions"][0]["warnings"], warning);
     let archived = json!({ "status": "archived" });
     assert_eq!(
@@ -222,13 +217,8 @@ async fn mistakes_are_named_wherever_a_document_is_used() {
         200
     );
     let start = json!({ "workflow_definition_id": "x", "version": "1" });
-    let (_, started) = workflows.call(Method::POST, "/workflows", start).await;
-    assert!(
-        started["warnings"][1].as_str().unwrap().contains("archived"),
-        "{started}"
-    );
-    let details = workflows
-        .get(&format!("/workflows/{}", started["workflow_id"].as_str().unwrap()))
-        .await;
-    assert_eq!(details["warnings"], warning);
+    let started = workflows.start_workflow(start).await;
+    assert!(started.warnings[1].contains("archived"), "{started:?}");
+    let details = workflows.details(&started.workflow_id).await;
+    assert_eq!(json!(details.warnings), warning);
 }

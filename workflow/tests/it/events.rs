@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use reqwest::Method;
 use serde_json::{Value, json};
 use service::testing::eventually;
+use workflow_api::WorkflowStatus::{Completed, Failed};
 
 use super::program::Workflows;
 use super::shop::Shop;
@@ -34,13 +35,10 @@ async fn an_event_is_taken_once_whenever_it_comes() {
     for (event_id, n) in [("one", 1), ("one", 1), ("two", 2)] {
         assert_eq!(event(event_id, n).await.0, 202);
     }
-    let status = workflows.wait(&id, "completed").await;
+    let status = workflows.wait(&id, Completed).await;
     assert_eq!(
-        (
-            &status["steps"]["first"]["result"]["n"],
-            &status["steps"]["second"]["result"]["n"]
-        ),
-        (&json!(1), &json!(2))
+        ["first", "second"].map(|step| status.steps[step].result["n"].as_i64()),
+        [Some(1), Some(2)]
     );
 }
 
@@ -55,10 +53,7 @@ async fn an_event_starts_each_workflow_that_it_triggers_once() {
     ] {
         let document = json!({ "id": name, "trigger": { "event": "delivery_failed", "condition": condition },
             "steps": [{ "id": "a", "service": "shop", "action": name, "parameters": { "order": "${input.key}" } }] });
-        assert_eq!(
-            workflows.call(Method::POST, "/workflow-definitions", document).await.0,
-            201
-        );
+        workflows.define(document).await;
     }
     // As the distributor sends it.
     let webhook =
@@ -69,11 +64,11 @@ async fn an_event_starts_each_workflow_that_it_triggers_once() {
         assert_eq!(workflows.call(Method::POST, "/events", with_id.clone()).await.0, 202);
     }
     eventually("both have ended", async || {
-        let list = workflows.get("/workflows?status=completed").await;
-        (list["count"] == 2).then_some(())
+        let list = workflows.list("status=completed").await;
+        (list.count == 2).then_some(())
     })
     .await;
-    assert_eq!(workflows.get("/workflows").await["count"], 2);
+    assert_eq!(workflows.list("").await.count, 2);
     assert_eq!(shop.requests("refund")[0].body["order"], "A-7");
 }
 
@@ -83,16 +78,13 @@ async fn an_end_can_start_another_workflow_but_no_endless_row() {
     let workflows = Workflows::start(&shop).await;
     let document = json!({ "id": "after", "trigger": { "event": "workflow_completed" },
         "steps": [{ "id": "a", "service": "shop", "action": "after", "parameters": "${input.data.workflow}" }] });
-    assert_eq!(
-        workflows.call(Method::POST, "/workflow-definitions", document).await.0,
-        201
-    );
+    workflows.define(document).await;
     let steps = json!([{ "id": "a", "service": "shop", "action": "a" }]);
     let id = workflows.begin(steps, Value::Null).await;
-    workflows.wait(&id, "completed").await;
+    workflows.wait(&id, Completed).await;
     let follower = eventually("another one has ended", async || {
-        let list = workflows.get("/workflows?definition=after&status=completed").await;
-        list["items"][0]["workflow_id"].as_str().map(str::to_owned)
+        let list = workflows.list("definition=after&status=completed").await;
+        list.items.first().map(|item| item.workflow_id.clone())
     })
     .await;
     assert_eq!(shop.requests("after")[0].body, "test");
@@ -100,17 +92,13 @@ async fn an_end_can_start_another_workflow_but_no_endless_row() {
     let last = workflows
         .begin(json!([{ "id": "a", "type": "wait", "for": "1s" }]), Value::Null)
         .await;
-    workflows.wait(&last, "completed").await;
+    workflows.wait(&last, Completed).await;
     eventually("the third one has ended", async || {
-        let list = workflows.get("/workflows?definition=after&status=completed").await;
-        (list["count"] == 2).then_some(())
+        let list = workflows.list("definition=after&status=completed").await;
+        (list.count == 2).then_some(())
     })
     .await;
-    assert_eq!(
-        workflows.get("/workflows").await["count"],
-        4,
-        "{follower} started nothing"
-    );
+    assert_eq!(workflows.list("").await.count, 4, "{follower} started nothing");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -122,7 +110,7 @@ async fn a_wait_ends_although_the_program_was_killed() {
     workflows.kill().await;
     assert!(shop.requests("a").is_empty());
     workflows.start_again().await;
-    workflows.wait(&id, "completed").await;
+    workflows.wait(&id, Completed).await;
     assert_eq!(shop.done().len(), 1);
 }
 
@@ -136,7 +124,7 @@ async fn a_person_decides_once() {
         // One of the steps before it completes in any case. A refusal still has to count.
         { "id": "a", "service": "shop", "action": "a", "depends_on": ["look", "ask"] },
     ]);
-    for (decision, status) in [("approve", "completed"), ("reject", "failed")] {
+    for (decision, status) in [("approve", Completed), ("reject", Failed)] {
         let id = workflows.begin(steps.clone(), Value::Null).await;
         let decide = |decision: &str| {
             let path = format!("/workflows/{id}/steps/ask/decide");
@@ -148,7 +136,7 @@ async fn a_person_decides_once() {
         assert_eq!(decide(decision).await.0, 200);
         assert_eq!(decide(decision).await.0, 409);
         let answer = workflows.wait(&id, status).await;
-        assert_eq!(answer["steps"]["ask"]["result"]["decision"], decision, "{answer}");
+        assert_eq!(answer.steps["ask"].result["decision"], decision, "{answer:?}");
     }
     assert_eq!(shop.requests("a").len(), 1);
 }

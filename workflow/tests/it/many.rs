@@ -1,9 +1,10 @@
 //! Many workflows at once, several services with one database, and results that come later.
 
-use jobs::testing::Server;
+use db::testing::Server;
 use reqwest::Method;
 use serde_json::{Value, json};
 use service::testing::eventually;
+use workflow_api::WorkflowStatus::{Completed, Failed};
 
 use super::program::Workflows;
 use super::shop::{Answer, Shop};
@@ -15,8 +16,8 @@ async fn a_service_can_tell_its_result_later() {
     let own = json!({ "url": workflows.url() });
     assert_eq!(workflows.call(Method::PUT, "/services/workflow", own).await.0, 200);
     for (told, status) in [
-        (json!({ "status": "completed", "result": { "n": 5 } }), "completed"),
-        (json!({ "status": "failed", "error": "no paper" }), "failed"),
+        (json!({ "status": "completed", "result": { "n": 5 } }), Completed),
+        (json!({ "status": "failed", "error": "no paper" }), Failed),
     ] {
         shop.answer("print", [Answer::Status(202)]);
         let steps = json!([
@@ -26,7 +27,7 @@ async fn a_service_can_tell_its_result_later() {
         let id = workflows.begin(steps, Value::Null).await;
         let callback = eventually("it was asked", async || {
             let requests = shop.requests("print");
-            let asked = requests.iter().find(|request| request.key.starts_with(&id))?;
+            let asked = requests.iter().find(|request| request.key.starts_with(&*id))?;
             asked.callback.clone()
         })
         .await;
@@ -36,7 +37,7 @@ async fn a_service_can_tell_its_result_later() {
         assert_eq!(workflows.call(Method::POST, path, told.clone()).await.0, 200);
         assert_eq!(workflows.call(Method::POST, path, told).await.0, 409, "only once");
         let answer = workflows.wait(&id, status).await;
-        assert!(status == "completed" || answer["reason"].as_str().unwrap().contains("no paper"));
+        assert!(status == Completed || answer.workflow.reason.unwrap().contains("no paper"));
     }
     assert_eq!(shop.requests("use").len(), 1);
     assert_eq!(shop.requests("use")[0].body, 5);
@@ -65,7 +66,7 @@ async fn many_are_started_shown_cancelled_and_deleted() {
     }
     assert_eq!(ids[0], ids[1], "the same key again starts nothing new");
     let [quick, long] = ids[0].each_ref().map(|id| id.as_str().unwrap());
-    workflows.wait(quick, "completed").await;
+    workflows.wait(quick, Completed).await;
     let both = json!({ "workflow_ids": [quick, long, "other"] });
     let (_, cancelled) = workflows
         .call(Method::POST, "/workflows/bulk/cancel", both.clone())
@@ -85,9 +86,9 @@ async fn many_are_started_shown_cancelled_and_deleted() {
         ["completed", "cancelled"]
     );
 
-    let performance = workflows.get("/workflows/metrics/performance").await;
+    let performance: Value = workflows.get("/workflows/metrics/performance").await;
     assert_eq!(performance["definitions"][1]["success_rate"], 1.0, "{performance}");
-    assert_eq!(workflows.get("/workflows/slow").await["count"], 0);
+    assert_eq!(workflows.get::<Value>("/workflows/slow").await["count"], 0);
     let mut clean = json!({ "older_than_days": 0, "status_filter": ["completed"], "dry_run": true });
     for deleted in [0, 1] {
         let (_, answer) = workflows
@@ -96,7 +97,7 @@ async fn many_are_started_shown_cancelled_and_deleted() {
         assert_eq!(answer, json!({ "matched": 1, "deleted": deleted }));
         clean["dry_run"] = json!(false);
     }
-    assert_eq!(workflows.get("/workflows").await["count"], 1);
+    assert_eq!(workflows.list("").await.count, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,7 +130,7 @@ async fn several_services_share_one_postgresql_database() {
     let answers = futures_util::future::join_all(events).await;
     assert!(answers.iter().all(|(status, _)| *status == 202), "{answers:?}");
     for id in &ids {
-        both[0].wait(id, "completed").await;
+        both[0].wait(id, Completed).await;
     }
     assert_eq!(shop.done().len(), 80, "each effect once");
 }

@@ -1,12 +1,15 @@
 //! The program, which can be killed and started again.
 
-use jobs::testing::Server;
+use db::testing::Server;
 use reqwest::Method;
 use rusqlite::OptionalExtension;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service::testing::{Process, eventually};
 use tempfile::TempDir;
 use tokio::process::Command;
+use workflow_api::workflows::{Details, Started, StatusResponse, WorkflowList};
+use workflow_api::{WorkflowId, WorkflowStatus};
 
 use super::shop::Shop;
 
@@ -127,44 +130,57 @@ impl Workflows {
         (status, answer.json().await.unwrap())
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Value {
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> T {
         let (status, answer) = self.call(Method::GET, path, Value::Null).await;
         assert_eq!(status, 200, "{answer}");
-        answer
+        serde_json::from_value(answer).unwrap()
+    }
+
+    pub(crate) async fn list(&self, query: &str) -> WorkflowList {
+        self.get(&format!("/workflows?{query}")).await
+    }
+
+    pub(crate) async fn details(&self, id: &str) -> Details {
+        self.get(&format!("/workflows/{id}")).await
     }
 
     pub(crate) async fn post(&self, path: &str) -> (u16, Value) {
         self.call(Method::POST, path, json!({})).await
     }
 
-    /// Starts a workflow with these steps. Returns its id.
-    pub(crate) async fn begin(&self, steps: Value, input: Value) -> String {
-        let body = json!({ "name": "test", "steps": steps, "input": input });
+    /// Sends a request that must start a workflow.
+    pub(crate) async fn start_workflow(&self, body: Value) -> Started {
         let (status, answer) = self.call(Method::POST, "/workflows", body).await;
         assert_eq!(status, 201, "{answer}");
-        answer["workflow_id"].as_str().unwrap().to_owned()
+        serde_json::from_value(answer).unwrap()
     }
 
-    /// Waits until a workflow has this status. Returns the whole answer.
-    pub(crate) async fn wait(&self, id: &str, status: &str) -> Value {
-        let path = format!("/workflows/{id}/status");
+    /// Starts a workflow with these steps.
+    pub(crate) async fn begin(&self, steps: Value, input: Value) -> WorkflowId {
+        let body = json!({ "name": "test", "steps": steps, "input": input });
+        self.start_workflow(body).await.workflow_id
+    }
+
+    /// Waits until a workflow has this status.
+    pub(crate) async fn wait(&self, id: &str, status: WorkflowStatus) -> StatusResponse {
         eventually(&format!("{id} is {status}"), async || {
-            let answer = self.get(&path).await;
-            (answer["status"] == status).then_some(answer)
+            let response: StatusResponse = self.get(&format!("/workflows/{id}/status")).await;
+            (response.workflow.status == status).then_some(response)
         })
         .await
     }
 
+    /// Waits until a workflow has failed for a reason that contains `why`.
+    pub(crate) async fn wait_for_failure(&self, id: &str, why: &str) {
+        let reason = self.wait(id, WorkflowStatus::Failed).await.workflow.reason.unwrap();
+        assert!(reason.contains(why), "{reason}");
+    }
+
     /// Waits until a workflow needs a decision.
-    pub(crate) async fn wait_for_need(&self, id: &str) {
+    pub(crate) async fn wait_for_need(&self, id: &WorkflowId) {
         eventually("a decision is needed", async || {
-            let list = self.get("/workflows?status=needs_decision").await;
-            let found = list["items"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .any(|item| item["workflow_id"] == id);
-            found.then_some(())
+            let mut items = self.list("status=needs_decision").await.items.into_iter();
+            items.find(|item| item.workflow_id == *id)
         })
         .await;
     }

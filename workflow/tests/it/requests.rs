@@ -1,7 +1,11 @@
 //! Nothing in a request is ignored in silence.
 
+use std::time::Duration;
+
+use clock::Clock;
 use reqwest::Method;
 use serde_json::{Value, json};
+use workflow_api::WorkflowStatus::Completed;
 
 use super::program::Workflows;
 use super::shop::Shop;
@@ -125,8 +129,8 @@ async fn a_limit_that_would_be_ignored_is_rejected() {
             "{path}: {answer}"
         );
     }
-    assert_eq!(workflows.get("/workflows").await["count"], 2);
-    assert_eq!(workflows.get("/workflows?status=running").await["count"], 1);
+    assert_eq!(workflows.list("").await.count, 2);
+    assert_eq!(workflows.list("status=running").await.count, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -166,10 +170,10 @@ async fn a_step_shows_the_first_warnings_of_its_service() {
         step("none", json!({ "event": "paid" }))
     ]);
     let id = workflows.begin(steps, Value::Null).await;
-    let status = workflows.wait(&id, "completed").await;
-    let counts = ["one", "many", "none"].map(|id| status["steps"][id]["warnings"].as_array().map_or(0, Vec::len));
-    assert_eq!(counts, [1, 5, 0], "{status}");
-    let warning = status["steps"]["one"]["warnings"][0].as_str().unwrap();
+    let status = workflows.wait(&id, Completed).await;
+    let counts = ["one", "many", "none"].map(|id| status.steps[id].warnings.len());
+    assert_eq!(counts, [1, 5, 0], "{status:?}");
+    let warning = &status.steps["one"].warnings[0];
     assert!(
         warning.starts_with(r#"the service "workflow" warns"#) && warning.contains("kye"),
         "{warning}"
@@ -205,7 +209,7 @@ async fn a_start_names_inputs_times_and_statuses_that_cannot_be_meant() {
         )
         .await;
     }
-    let tomorrow = requests::checks::show_time(jobs::Clock::system().now() + 86_400_000);
+    let tomorrow = (Clock::system().timestamp() + Duration::from_hours(24)).to_string();
     for (id, at, expected) in [
         ("past", "2001-01-01T00:00:00Z", Some("steps[0].at is in the past")),
         ("far", "2200-01-01T00:00:00Z", Some("beyond the timeout")),

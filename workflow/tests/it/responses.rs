@@ -3,16 +3,13 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 use service::testing::eventually;
+use workflow_api::WorkflowStatus::{Completed, Failed};
+use workflow_api::workflows::Started;
 
 use super::program::Workflows;
 use super::shop::{Answer, Shop};
 
 const EXACT: &str = r#"{"id":12345678901234567890123,"name":"Müller","price":1.10}"#;
-
-fn id_in(started: &str) -> String {
-    let started: Value = serde_json::from_str(started).unwrap();
-    started["workflow_id"].as_str().unwrap().to_owned()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn values_keep_their_digits_on_every_way_in() {
@@ -34,13 +31,12 @@ async fn values_keep_their_digits_on_every_way_in() {
             "${input}", "${steps.read.result}", "${steps.print.result}", "${steps.paid.result}", "${steps.ask.result.data}"] },
     ]);
     let post = async |path: &str, body: String| workflows.call_with_text(Method::POST, path, &body).await;
-    let id = id_in(
-        &post(
-            "/workflows",
-            format!(r#"{{"name":"exact","steps":{steps},"input":{EXACT}}}"#),
-        )
-        .await,
-    );
+    let started = post(
+        "/workflows",
+        format!(r#"{{"name":"exact","steps":{steps},"input":{EXACT}}}"#),
+    )
+    .await;
+    let id = serde_json::from_str::<Started>(&started).unwrap().workflow_id;
     post("/events", format!(r#"{{"event":"paid","data":{EXACT}}}"#)).await;
     post(
         &format!("/workflows/{id}/steps/ask/decide"),
@@ -50,7 +46,7 @@ async fn values_keep_their_digits_on_every_way_in() {
     let callback = eventually("it was called", async || shop.requests("print").pop()?.callback).await;
     let path = callback.strip_prefix(&workflows.url()).unwrap();
     post(path, format!(r#"{{"status":"completed","result":{EXACT}}}"#)).await;
-    workflows.wait(&id, "completed").await;
+    workflows.wait(&id, Completed).await;
     assert_eq!(shop.requests("use")[0].text, format!("[{}]", [EXACT; 5].join(",")));
     let shown = workflows
         .call_with_text(Method::GET, &format!("/workflows/{id}?unknown"), "")
@@ -66,11 +62,8 @@ async fn broken_json_is_named_at_its_step() {
     let id = workflows
         .begin(json!([{ "id": "a", "service": "shop", "action": "read" }]), Value::Null)
         .await;
-    let status = workflows.wait(&id, "completed").await;
-    assert!(
-        status["steps"]["a"]["warnings"].to_string().contains("not valid JSON"),
-        "{status}"
-    );
+    let status = workflows.wait(&id, Completed).await;
+    assert!(status.steps["a"].warnings[0].contains("not valid JSON"), "{status:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,7 +84,7 @@ async fn failing_calls_do_not_hold_up_their_service() {
     let good = workflows
         .begin(json!([{ "id": "a", "service": "shop", "action": "good" }]), Value::Null)
         .await;
-    workflows.wait(&good, "completed").await;
+    workflows.wait(&good, Completed).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,12 +100,13 @@ async fn a_result_that_cannot_be_recorded_fails_its_step() {
     let id = workflows
         .begin(json!([{ "id": "a", "service": "shop", "action": "bad" }]), Value::Null)
         .await;
-    let status = workflows.wait(&id, "failed").await;
+    let status = workflows.wait(&id, Failed).await;
     assert!(
-        status["steps"]["a"]["error"]
-            .as_str()
+        status.steps["a"]
+            .error
+            .as_ref()
             .unwrap()
             .contains("could not be stored"),
-        "{status}"
+        "{status:?}"
     );
 }

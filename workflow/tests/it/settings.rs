@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Stdio;
 
-use jobs::testing::Server;
+use db::testing::Server;
 use reqwest::Method;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};

@@ -5,11 +5,14 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::{Value, json};
 use service::testing::eventually;
+use workflow_api::StepStatus;
+use workflow_api::WorkflowStatus::Completed;
+use workflow_api::workflows::LogEvent;
 
 use super::program::Workflows;
 use super::shop::{Answer, Shop};
 
-/// The documents of MS09-MANAGER, as they stand there.
+/// The example documents of the workflow manager whose API this service implements, unchanged.
 const CLASSIFY: &str = r#"{"workflow":{"id":"document-processing-workflow","version":"1.0","description":"Workflow completo elaborazione documenti",
     "steps":[
       {"id":"classify","service":"ms01-classifier","action":"classify","timeout":"300s","retry":{"max_attempts":3,"backoff":"exponential"}},
@@ -20,7 +23,7 @@ const TRANSFORM: &str = r#"{"name":"simple-document-process","description":"Work
        "parameters":{"input_format":"${steps.validate.output.format}","target_format":"pdf"}}]}"#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_documents_of_ms09_run_as_they_stand() {
+async fn documents_of_the_original_manager_run_unchanged() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let definition: Value = serde_json::from_str(CLASSIFY).unwrap();
@@ -52,26 +55,24 @@ async fn the_documents_of_ms09_run_as_they_stand() {
             200
         );
     }
-    for (confidence, analyze) in [(0.8, "skipped"), (0.81, "completed")] {
+    for (confidence, analyze) in [(0.8, StepStatus::Skipped), (0.81, StepStatus::Completed)] {
         shop.answer("classify", [Answer::Done(json!({ "confidence": confidence }))]);
         let body = json!({ "workflow_definition_id": "document-processing-workflow", "input": {} });
-        let (_, started) = workflows.call(Method::POST, "/workflows", body).await;
-        let status = workflows
-            .wait(started["workflow_id"].as_str().unwrap(), "completed")
-            .await;
+        let id = workflows.start_workflow(body).await.workflow_id;
+        let status = workflows.wait(&id, Completed).await;
         assert_eq!(
-            (&status["steps"]["analyze"]["status"], &status["progress"]),
-            (&json!(analyze), &json!(1.0))
+            (status.steps["analyze"].status, status.workflow.progress),
+            (analyze, 1.0)
         );
     }
 
     let mut document: Value = serde_json::from_str(TRANSFORM).unwrap();
     document["input"] = json!({ "document_id": 5 });
     shop.answer("validate_document", [Answer::Done(json!({ "format": "docx" }))]);
-    let (status, started) = workflows.call(Method::POST, "/workflows", document).await;
-    assert_eq!((status, &started["warnings"]), (201, &json!([])), "{started}");
-    let id = started["workflow_id"].as_str().unwrap();
-    workflows.wait(id, "completed").await;
+    let started = workflows.start_workflow(document).await;
+    assert_eq!(started.warnings, [""; 0]);
+    let id = started.workflow_id;
+    workflows.wait(&id, Completed).await;
     assert_eq!(
         shop.requests("validate_document")[0].body,
         json!({ "document_id": 5 }),
@@ -79,10 +80,10 @@ async fn the_documents_of_ms09_run_as_they_stand() {
     );
     let body = &shop.requests("transform_document")[0].body;
     assert_eq!(body, &json!({ "input_format": "docx", "target_format": "pdf" }));
-    let details = workflows.get(&format!("/workflows/{id}")).await;
+    let details = workflows.details(&id).await;
     assert_eq!(
-        (&details["input"]["document_id"], &details["log"][0]["event"]),
-        (&json!(5), &json!("begun"))
+        (details.input["document_id"].as_i64(), details.log[0].event),
+        (Some(5), LogEvent::Begun)
     );
 }
 
@@ -102,8 +103,11 @@ async fn what_cannot_run_is_refused_and_not_stored() {
             );
         }
     }
-    assert_eq!(workflows.get("/workflows").await["count"], 0);
-    assert_eq!(workflows.get("/workflow-definitions").await["definitions"], json!([]));
+    assert_eq!(workflows.list("").await.count, 0);
+    assert_eq!(
+        workflows.get::<Value>("/workflow-definitions").await["definitions"],
+        json!([])
+    );
     let body = json!({ "workflow_definition_id": "x" });
     assert_eq!(workflows.call(Method::POST, "/workflows", body).await.0, 404);
 }
@@ -131,7 +135,7 @@ async fn steps_without_dependencies_run_at_the_same_time() {
     })
     .await;
     assert!(shop.done().is_empty(), "none waited for another");
-    workflows.wait(&id, "completed").await;
+    workflows.wait(&id, Completed).await;
     assert_eq!(shop.requests("d").len(), 1);
 }
 
@@ -149,8 +153,8 @@ async fn a_call_is_repeated_under_one_key() {
         ],
     );
     let id = workflows.begin(step("again"), json!({})).await;
-    let status = workflows.wait(&id, "completed").await;
-    assert_eq!(status["steps"]["again"]["result"]["n"], 1);
+    let status = workflows.wait(&id, Completed).await;
+    assert_eq!(status.steps["again"].result["n"].as_i64(), Some(1));
     let requests = shop.requests("again");
     assert!(
         requests.len() == 3 && requests.iter().all(|request| *request == requests[0]),
@@ -159,12 +163,11 @@ async fn a_call_is_repeated_under_one_key() {
 
     shop.answer("never", [Answer::Status(422)]);
     let id = workflows.begin(step("never"), json!({})).await;
-    let status = workflows.wait(&id, "failed").await;
-    assert!(status["reason"].as_str().unwrap().contains("422"), "{status}");
+    workflows.wait_for_failure(&id, "422").await;
     assert_eq!(shop.requests("never").len(), 1);
     // A person can let it run again. It gets another key, as the service remembers the first answer.
     assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
-    workflows.wait(&id, "completed").await;
+    workflows.wait(&id, Completed).await;
     let requests = shop.requests("never");
     assert_ne!(requests[0].key, requests[1].key);
 }
@@ -185,7 +188,7 @@ async fn an_absent_service_is_waited_for() {
     .await;
     shop.open(true);
     for id in &ids {
-        workflows.wait(id, "completed").await;
+        workflows.wait(id, Completed).await;
     }
     assert_eq!(shop.done().len(), 200);
 }
@@ -222,7 +225,7 @@ async fn many_clients_with_one_key_start_one_workflow() {
             .iter()
             .all(|(_, answer)| answer["workflow_id"] == answers[0].1["workflow_id"])
     );
-    assert_eq!(workflows.get("/workflows").await["count"], 1);
+    assert_eq!(workflows.list("").await.count, 1);
     let mut other = body;
     other["input"] = json!(1);
     assert_eq!(start(other).await.0, 422);

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use service::testing::eventually;
+use workflow_api::StepStatus;
+use workflow_api::WorkflowStatus::Failed;
+use workflow_api::workflows::LogEvent;
 
 use super::program::Workflows;
 use super::shop::{Answer, Shop};
@@ -24,10 +27,10 @@ async fn the_last_thing_is_undone_first_and_each_once() {
     let id = workflows
         .begin(json!([step("a", &[]), step("b", &["a"]), step("c", &["b"])]), json!({}))
         .await;
-    let status = workflows.wait(&id, "failed").await;
+    let status = workflows.wait(&id, Failed).await;
     assert_eq!(
-        ["a", "b", "c"].map(|name| status["steps"][name]["status"].clone()),
-        [json!("compensated"), json!("compensated"), json!("failed")]
+        ["a", "b", "c"].map(|name| status.steps[name].status),
+        [StepStatus::Compensated, StepStatus::Compensated, StepStatus::Failed]
     );
     let undone: Vec<_> = ["b/7", "a/1%2F2"].iter().flat_map(|path| shop.requests(path)).collect();
     assert_eq!(undone.len(), 2);
@@ -37,15 +40,10 @@ async fn the_last_thing_is_undone_first_and_each_once() {
             .all(|request| request.method == "DELETE" && request.key.ends_with(".undo")),
         "{undone:?}"
     );
-    let log = workflows.get(&format!("/workflows/{id}")).await["log"].clone();
-    let order: Vec<&Value> = log
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter(|line| line["event"] == "undone")
-        .map(|line| &line["step"])
-        .collect();
-    assert_eq!(order, [&json!("b"), &json!("a")]);
+    let mut log = workflows.details(&id).await.log;
+    log.retain(|entry| entry.event == LogEvent::Undone);
+    let order: Vec<_> = log.iter().map(|entry| entry.step.as_deref()).collect();
+    assert_eq!(order, [Some("b"), Some("a")]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,8 +59,7 @@ async fn an_effect_that_comes_after_the_timeout_is_undone_too() {
     // It may be too late to cancel it, as the workflow may be turning back already.
     workflows.post(&format!("/workflows/{id}/cancel")).await;
     eventually("it has ended", async || {
-        let status = workflows.get(&format!("/workflows/{id}/status")).await;
-        (status["completed_at"] != Value::Null).then_some(())
+        workflows.details(&id).await.workflow.completed_at
     })
     .await;
     let (charges, refunds) = (shop.requests("charge"), shop.requests("charge/7"));
@@ -93,10 +90,10 @@ async fn an_undo_that_is_refused_needs_a_decision() {
     .await;
     workflows.wait_for_need(&id).await;
     assert_eq!(workflows.post(&path("skip")).await.0, 200);
-    let status = workflows.wait(&id, "failed").await;
+    let status = workflows.wait(&id, Failed).await;
     assert_eq!(
-        (&status["steps"]["a"]["status"], &status["steps"]["b"]["status"]),
-        (&json!("compensated"), &json!("completed"))
+        (status.steps["a"].status, status.steps["b"].status),
+        (StepStatus::Compensated, StepStatus::Completed)
     );
     assert_eq!(workflows.post(&path("skip")).await.0, 409);
 }

@@ -6,26 +6,29 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use api_common::{ErrorBody, NoFields};
 use clap::Subcommand;
-use http_client::Method;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::visible::visible_in_line as visible;
+use workflow_api::workflows::{Cancellation, Changed, Decision, Started, StatusResponse, StepProgress, WorkflowList};
+use workflow_api::{StepId, WorkflowStatus};
 
 use crate::ports::{self, PortBase};
 use crate::{ended, run, screen};
 
-/// How long an answer may take.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a response may take.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest document.
 const DOCUMENT_MAX_BYTES: usize = 1024 * 1024;
 /// How often `watch` polls.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
-/// How long a service may be unavailable, and the pause between two tries.
-const PATIENCE: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_secs(1);
+/// How long a service may be unavailable, and the pause between two attempts.
+const OUTAGE_MAX: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The exit code after Ctrl-C, as shells have it.
 const INTERRUPTED: u8 = 130;
 
@@ -126,76 +129,77 @@ struct Api {
     client: http_client::Client,
 }
 
-/// The service has refused a request. Another try would not help.
+/// The service has rejected a request. A retry would not help.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Refused(String);
+struct Rejected(String);
 
 impl Api {
-    async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
-        let request = self.client.request(method, format!("{}/api/v1{path}", self.url));
-        self.send(body.into_iter().fold(request, http_client::Request::json))
-            .await
+    async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
+        self.send(self.client.get(format!("{}/api/v1{path}", self.url))).await
     }
 
-    async fn send(&self, request: http_client::Request<'_>) -> anyhow::Result<Value> {
-        let answer = request.send().await;
-        let answer = answer.with_context(|| format!("no workflow service at {} (--url)", self.url))?;
-        let status = answer.status();
-        let body: Value = answer.json().await.unwrap_or_default();
-        let reason = visible(body["detail"].as_str().unwrap_or("no reason was given"));
+    async fn send<T: DeserializeOwned>(&self, request: http_client::Request<'_>) -> anyhow::Result<T> {
+        let response = request.send().await;
+        let response = response.with_context(|| format!("no workflow service at {} (--url)", self.url))?;
+        let status = response.status();
+        if status.is_success() {
+            let body = response.json().await;
+            return body.with_context(|| format!("the response of {} (--url) cannot be read", self.url));
+        }
+        let body = response.json::<ErrorBody>().await;
+        let reason = visible(body.as_ref().map_or("no reason was given", |body| &body.detail));
         if status.is_client_error() {
-            return Err(Refused(format!("{status}: {reason}")).into());
+            return Err(Rejected(format!("{status}: {reason}")).into());
         }
-        if !status.is_success() {
-            bail!("{status}: {reason}");
-        }
-        Ok(body)
+        bail!("{status}: {reason}")
     }
 
-    /// Starts a workflow. The idempotency key ensures that it starts only once, even if a lost answer forces a retry.
-    async fn start(&self, document: &Document) -> anyhow::Result<Value> {
-        let (key, url) = (
-            format!("{:032x}", rand::random::<u128>()),
-            format!("{}/api/v1/workflows", self.url),
-        );
-        let patience = Patience::begin();
+    /// Starts a workflow. The idempotency key ensures that it starts only once, even if a lost response forces a retry.
+    async fn start(&self, document: &Document) -> anyhow::Result<Started> {
+        let (key, since) = (format!("{:032x}", rand::random::<u128>()), Instant::now());
         loop {
-            let request = self.client.post(&url).header("idempotency-key", &key).json(document);
-            match self.send(request).await {
-                Err(error) if patience.allows(&error) => tokio::time::sleep(PAUSE).await,
-                answer => return answer,
+            let request = self.client.post(format!("{}/api/v1/workflows", self.url));
+            match self.send(request.header("idempotency-key", &key).json(document)).await {
+                Err(error) if may_retry(&error, since) => tokio::time::sleep(RETRY_PAUSE).await,
+                response => return response,
             }
         }
     }
 
-    async fn post(&self, path: &str, body: Value) -> anyhow::Result<u8> {
-        let answer = self.call(Method::POST, path, Some(&body)).await?;
-        screen::print(&format!("{}\n", shown(&answer["status"])))?;
+    /// Posts to a path below `/workflows/`, and prints the workflow's status.
+    async fn change(&self, path: &str, body: &impl Serialize) -> anyhow::Result<u8> {
+        let request = self.client.post(format!("{}/api/v1/workflows/{path}", self.url));
+        let changed: Changed = self.send(request.json(body)).await?;
+        screen::print(&format!("{}\n", changed.status))?;
         Ok(0)
+    }
+
+    async fn status(&self, id: &str) -> anyhow::Result<StatusResponse> {
+        self.get(&format!("/workflows/{id}/status")).await
     }
 
     /// Prints each step when it ends. Returns the exit code.
     async fn watch(&self, id: &str, shutdown: &Shutdown) -> anyhow::Result<u8> {
-        let (mut printed, mut patience) = (Vec::new(), Patience::begin());
+        let (mut printed, mut reached_at) = (Vec::new(), Instant::now());
         loop {
-            let status = match self.call(Method::GET, &format!("/workflows/{id}/status"), None).await {
-                Err(error) if patience.allows(&error) && shutdown.sleep(PAUSE).await => continue,
-                status => status?,
+            let response = match self.status(id).await {
+                Err(error) if may_retry(&error, reached_at) && shutdown.sleep(RETRY_PAUSE).await => continue,
+                response => response?,
             };
-            patience = Patience::begin();
-            for (name, step) in steps(&status) {
+            reached_at = Instant::now();
+            for (name, step) in steps(&response) {
                 let line = line(name, step);
-                let is_news = step["started_at"].is_string() || step["warnings"].is_array();
-                if is_news && !printed.contains(&line) {
+                if (step.started_at.is_some() || !step.warnings.is_empty()) && !printed.contains(&line) {
                     screen::print(&line)?;
                     printed.push(line);
                 }
             }
-            if status["completed_at"].is_string() {
-                let reason = status["reason"].as_str().map(|reason| format!(": {}", visible(reason)));
-                screen::print(&format!("{}{}\n", shown(&status["status"]), reason.unwrap_or_default()))?;
-                return Ok(u8::from(status["status"] != "completed"));
+            let workflow = response.workflow;
+            if workflow.completed_at.is_some() {
+                let reason = workflow.reason.map(|reason| format!(": {}", visible(&reason)));
+                screen::print(&format!("{}{}\n", workflow.status, reason.unwrap_or_default()))?;
+                return Ok(u8::from(workflow.status != WorkflowStatus::Completed));
             }
             if !shutdown.sleep(WATCH_EVERY).await {
                 screen::complain(&format!(
@@ -208,54 +212,34 @@ impl Api {
     }
 }
 
-/// Limits the retries while a service is unavailable, as during an upgrade.
-struct Patience(Instant);
-
-impl Patience {
-    fn begin() -> Self {
-        Self(Instant::now())
-    }
-
-    fn allows(&self, error: &anyhow::Error) -> bool {
-        !error.is::<Refused>() && self.0.elapsed() < PATIENCE
-    }
+/// Limits the retries while a service has been unavailable `since`, as during an upgrade.
+fn may_retry(error: &anyhow::Error, since: Instant) -> bool {
+    !error.is::<Rejected>() && since.elapsed() < OUTAGE_MAX
 }
 
-/// The steps in the order in which they began.
-fn steps(status: &Value) -> Vec<(&String, &Value)> {
-    let mut steps: Vec<_> = status["steps"].as_object().into_iter().flatten().collect();
-    // Those that have not begun come last.
-    steps.sort_by_key(|(_, step)| {
-        let begun = step["started_at"].as_str();
-        (begun.is_none(), begun)
-    });
+/// The steps in the order in which they started. Those that have not started come last.
+fn steps(response: &StatusResponse) -> Vec<(&StepId, &StepProgress)> {
+    let mut steps: Vec<_> = response.steps.iter().collect();
+    steps.sort_by_key(|(_, step)| (step.started_at.is_none(), step.started_at));
     steps
 }
 
-fn shown(value: &Value) -> String {
-    visible(value.as_str().unwrap_or("-")).to_string()
-}
-
-fn line(name: &str, step: &Value) -> String {
-    let reason = ["needs_decision", "error"]
-        .into_iter()
-        .find_map(|field| step[field].as_str());
+fn line(name: &str, step: &StepProgress) -> String {
+    let reason = step.needs_decision.as_ref().or(step.error.as_ref());
     let reason = reason.map(|reason| format!("  {}", visible(reason)));
-    let warnings = step["warnings"].as_array().into_iter().flatten();
-    let warnings = warnings.map(|warning| format!("  warning: {}", shown(warning)));
+    let warnings = step
+        .warnings
+        .iter()
+        .map(|warning| format!("  warning: {}", visible(warning)));
     let notes: String = reason.into_iter().chain(warnings).collect();
-    format!(
-        "{:<24} {:<12}{notes}\n",
-        visible(name).to_string(),
-        shown(&step["status"])
-    )
+    format!("{:<24} {:<12}{notes}\n", visible(name).to_string(), step.status)
 }
 
 async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let url = args.port_base.url(args.url.as_deref(), ports::LB)?;
     let api = Api {
         url: url.trim_end_matches('/').to_owned(),
-        client: crate::gateway::client(&args.client.credentials()?, ANSWER_TIMEOUT),
+        client: crate::gateway::client(&args.client.credentials()?, RESPONSE_TIMEOUT),
     };
     match &args.action {
         Action::Start { file, input, detach } => {
@@ -265,10 +249,10 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
                 document.insert("input".to_owned(), input);
             }
             let started = api.start(&document).await?;
-            for warning in started["warnings"].as_array().into_iter().flatten() {
-                screen::complain(&format!("warning: {}", shown(warning)));
+            for warning in &started.warnings {
+                screen::complain(&format!("warning: {}", visible(warning)));
             }
-            let id = shown(&started["workflow_id"]);
+            let id = visible(&started.workflow_id).to_string();
             screen::print(&format!("{id}\n"))?;
             if *detach {
                 Ok(0)
@@ -281,36 +265,35 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
                 .as_ref()
                 .map(|status| format!("?status={status}"))
                 .unwrap_or_default();
-            let list = api.call(Method::GET, &format!("/workflows{query}"), None).await?;
-            for item in list["items"].as_array().into_iter().flatten() {
-                let [id, status, begun, name] =
-                    ["workflow_id", "status", "started_at", "definition"].map(|field| shown(&item[field]));
-                screen::print(&format!("{id}  {status:<12}  {begun}  {name}\n"))?;
+            let list: WorkflowList = api.get(&format!("/workflows{query}")).await?;
+            for item in list.items {
+                let (id, name) = (visible(&item.workflow_id), visible(&item.definition));
+                screen::print(&format!("{id}  {:<12}  {}  {name}\n", item.status, item.started_at))?;
             }
             Ok(0)
         }
         Action::Status { id } => {
-            let status = api.call(Method::GET, &format!("/workflows/{id}/status"), None).await?;
-            for (name, step) in steps(&status) {
+            let response = api.status(id).await?;
+            for (name, step) in steps(&response) {
                 screen::print(&line(name, step))?;
             }
-            screen::print(&format!("{}\n", shown(&status["status"])))?;
+            screen::print(&format!("{}\n", response.workflow.status))?;
             Ok(0)
         }
         Action::Watch { id } => api.watch(id, &shutdown).await,
         Action::Cancel { id, reason } => {
-            api.post(&format!("/workflows/{id}/cancel"), json!({ "reason": reason }))
-                .await
+            let reason = reason.clone();
+            api.change(&format!("{id}/cancel"), &Cancellation { reason }).await
         }
-        Action::Retry { id, step: None } => api.post(&format!("/workflows/{id}/retry"), json!({})).await,
-        Action::Retry { id, step: Some(step) } => {
-            api.post(&format!("/workflows/{id}/steps/{step}/retry"), json!({}))
-                .await
-        }
-        Action::Skip { id, step } => api.post(&format!("/workflows/{id}/steps/{step}/skip"), json!({})).await,
+        Action::Retry { id, step: None } => api.change(&format!("{id}/retry"), &NoFields {}).await,
+        Action::Retry { id, step: Some(step) } => api.change(&format!("{id}/steps/{step}/retry"), &NoFields {}).await,
+        Action::Skip { id, step } => api.change(&format!("{id}/steps/{step}/skip"), &NoFields {}).await,
         Action::Decide { id, step, decision } => {
-            let body = json!({ "decision": decision });
-            api.post(&format!("/workflows/{id}/steps/{step}/decide"), body).await
+            let body = Decision {
+                decision: decision.clone(),
+                data: Default::default(),
+            };
+            api.change(&format!("{id}/steps/{step}/decide"), &body).await
         }
     }
 }

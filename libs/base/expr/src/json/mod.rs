@@ -8,9 +8,12 @@ mod number;
 mod parse;
 mod serialize;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Index;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 pub use self::number::Number;
 
@@ -222,6 +225,21 @@ impl fmt::Display for Json {
             serde_json::to_string(self)
         };
         formatter.write_str(&text.map_err(|_| fmt::Error)?)
+    }
+}
+
+/// Any JSON, like `serde_json::Value`.
+impl JsonSchema for Json {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        serde_json::Value::schema_name()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        serde_json::Value::json_schema(generator)
     }
 }
 

@@ -1,0 +1,245 @@
+//! The syntax of a workflow document.
+//!
+//! The server does not deserialize documents into these types, because it warns of mistakes that serde would reject or ignore. Its
+//! parser takes the names of the fields, the keywords and the limits from here. The first keyword of an enum is its default.
+
+use api_common::checks::NAME_MAX;
+use api_common::named_enum;
+use expr::Json;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::ids::{DefinitionId, LINE_PATTERN, NAME_PATTERN, ServiceName, StepId};
+
+/// Most steps of a workflow.
+pub const STEPS_MAX: usize = 200;
+/// Longest description, version and step id, in characters.
+pub const DESCRIPTION_MAX: usize = 2_048;
+pub const VERSION_MAX: usize = 50;
+pub const STEP_ID_MAX: usize = 100;
+/// Attempts of a call: the default and the most.
+pub const ATTEMPTS_DEFAULT: u32 = 3;
+pub const ATTEMPTS_MAX: u32 = 100;
+/// Most options of a human task, and the most characters of one.
+pub const OPTIONS_MAX: usize = 20;
+pub const OPTION_MAX: usize = 100;
+
+/// The names of the fields of a struct, in the order of their declaration.
+#[must_use]
+pub fn field_names<T: DeserializeOwned>() -> &'static [&'static str] {
+    api_common::field_names::<T>().unwrap_or_default()
+}
+
+/// A workflow document; docs/workflows.md explains it. It may also stand inside `{"workflow": …}`.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[schemars(rename = "Definition")]
+#[schemars(extend("examples" = [{"id": "hello", "steps": [{"id": "look", "service": "gateway", "action": "GET stats"}]}]))]
+pub struct Document {
+    /// May also be called `name`.
+    #[schemars(required, length(max = NAME_MAX), pattern(NAME_PATTERN), example = &"two-legs")]
+    pub id: Option<DefinitionId>,
+    #[schemars(skip)]
+    pub name: Option<DefinitionId>,
+    /// By default 1.
+    pub version: Option<Version>,
+    #[schemars(length(max = DESCRIPTION_MAX))]
+    pub description: Option<String>,
+    /// The workflow fails after running for this long.
+    #[schemars(example = &"30d")]
+    pub timeout: Option<TimeSpan>,
+    pub trigger: Option<Trigger>,
+    #[schemars(length(min = 1, max = STEPS_MAX))]
+    pub steps: Vec<Step>,
+    /// Only in a request that starts the document.
+    #[serde(default)]
+    pub input: Json,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(inline)]
+pub enum Version {
+    Text(#[schemars(length(min = 1, max = VERSION_MAX), pattern(LINE_PATTERN))] String),
+    Number(f64),
+}
+
+/// A text such as `250ms`, `300s`, `5m`, `24h` or `30d`, or a number of seconds. At most 366 days.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum TimeSpan {
+    Text(String),
+    Seconds(f64),
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(inline)]
+pub enum TextOrNumber {
+    Text(String),
+    Number(f64),
+}
+
+/// The event that starts a stored definition, and becomes its input.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct Trigger {
+    pub event: String,
+    /// An expression. If it is false, nothing starts.
+    pub condition: Option<String>,
+}
+
+/// A step has the fields of its `type`. Those of other types are rejected or named in `warnings`.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct Step {
+    #[serde(flatten)]
+    pub common: CommonFields,
+    #[serde(flatten)]
+    pub service_call: CallFields,
+    #[serde(flatten)]
+    pub wait: WaitFields,
+    #[serde(flatten)]
+    pub event_wait: EventFields,
+    #[serde(flatten)]
+    pub human_task: HumanTaskFields,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct CommonFields {
+    #[schemars(length(max = STEP_ID_MAX), pattern("^[A-Za-z0-9_]+$"))]
+    pub id: StepId,
+    pub r#type: Option<StepType>,
+    /// The step starts when all of these have ended and at least one has completed.
+    pub depends_on: Option<Vec<StepId>>,
+    pub join: Option<Join>,
+    /// An expression. If it is false, the step is skipped.
+    pub condition: Option<String>,
+    pub on_failure: Option<OnFailure>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct CallFields {
+    #[schemars(length(max = NAME_MAX), pattern(NAME_PATTERN), example = &"gateway")]
+    pub service: Option<ServiceName>,
+    /// A method, by default `POST`, and a path below the service's URL.
+    #[schemars(example = &"POST deliveries")]
+    pub action: Option<String>,
+    /// The body; for `GET` the query.
+    #[serde(default)]
+    pub parameters: Json,
+    pub timeout: Option<TimeSpan>,
+    pub retry: Option<Retry>,
+    /// Whether the service may respond with 202 and report the result later.
+    pub callback: Option<bool>,
+    /// An expression. The call is a poll that is repeated until it is true.
+    pub until: Option<String>,
+    /// The interval between polls.
+    pub every: Option<TimeSpan>,
+    /// How long to poll.
+    pub within: Option<TimeSpan>,
+    pub expect: Option<String>,
+    pub compensate: Option<Compensate>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct WaitFields {
+    /// How long a `wait` lasts.
+    pub r#for: Option<TimeSpan>,
+    /// When a `wait` ends, in RFC 3339.
+    pub at: Option<String>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct EventFields {
+    /// The name of the event that an `event_wait` waits for.
+    pub event: Option<TextOrNumber>,
+    /// The key that the event must have. Without it, any key matches.
+    pub key: Option<TextOrNumber>,
+    pub timeout: Option<TimeSpan>,
+    pub expect: Option<String>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct HumanTaskFields {
+    pub role: Option<Role>,
+    /// The choices of a `human_task`. Any but the first fails the step.
+    #[schemars(length(min = 1, max = OPTIONS_MAX), inner(length(min = 1, max = OPTION_MAX)))]
+    pub options: Option<Vec<String>>,
+    /// Of one attempt of a call, or of the wait for an event or a decision.
+    pub timeout: Option<TimeSpan>,
+    /// An expression. If it is false for the result, the step fails.
+    pub expect: Option<String>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct Retry {
+    #[schemars(range(min = 1, max = ATTEMPTS_MAX), extend("default" = ATTEMPTS_DEFAULT))]
+    pub max_attempts: Option<u32>,
+    pub backoff: Option<Backoff>,
+}
+
+/// The call that undoes a step.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct Compensate {
+    /// By default the step's own.
+    #[schemars(length(max = NAME_MAX), pattern(NAME_PATTERN))]
+    pub service: Option<ServiceName>,
+    pub action: String,
+    #[serde(default)]
+    pub parameters: Json,
+    /// An expression. If it is false, there is nothing to undo.
+    pub condition: Option<String>,
+}
+
+named_enum! {
+    pub enum StepType {
+        ServiceCall = "service_call",
+        Wait = "wait",
+        EventWait = "event_wait",
+        HumanTask = "human_task",
+    }
+}
+
+impl StepType {
+    /// The names of its fields, beside the [`CommonFields`].
+    #[must_use]
+    pub fn fields(self) -> &'static [&'static str] {
+        match self {
+            Self::ServiceCall => field_names::<CallFields>(),
+            Self::Wait => field_names::<WaitFields>(),
+            Self::EventWait => field_names::<EventFields>(),
+            Self::HumanTask => field_names::<HumanTaskFields>(),
+        }
+    }
+}
+
+named_enum! {
+    /// With `any`, a step starts as soon as one of its dependencies has completed.
+    pub enum Join {
+        All = "all",
+        Any = "any",
+    }
+}
+
+named_enum! {
+    /// With `continue`, the workflow goes on as if the step had completed.
+    pub enum OnFailure {
+        Fail = "fail",
+        Continue = "continue",
+    }
+}
+
+named_enum! {
+    pub enum Backoff {
+        Exponential = "exponential",
+        Fixed = "fixed",
+    }
+}
+
+named_enum! {
+    /// Who may decide a `human_task`.
+    pub enum Role {
+        Operator = "operator",
+        Customer = "customer",
+        Admin = "admin",
+    }
+}

@@ -1,0 +1,189 @@
+//! `/workflows`: starting, showing and changing a workflow.
+
+use std::collections::BTreeMap;
+
+use api_common::checks::{KEY_MAX, NAME_MAX};
+use clock::Timestamp;
+use expr::Json;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::document::Document;
+use crate::ids::{DefinitionId, NAME_PATTERN, StepId, WorkflowId};
+use crate::status::{StatusFilter, StepStatus, WorkflowStatus};
+
+/// The largest and the default page size.
+pub const LIMIT_MAX: usize = 1_000;
+pub const LIMIT_DEFAULT: i64 = 100;
+/// Longest reason for a cancellation, in characters.
+pub const REASON_MAX: usize = 1_000;
+
+#[derive(Debug, JsonSchema)]
+#[schemars(inline)]
+pub struct IdempotencyKey(#[schemars(length(min = 1, max = KEY_MAX), pattern("^[!-~]+$"))] pub String);
+
+/// The name of a stored definition, or a document to run once.
+#[derive(Debug, JsonSchema)]
+#[serde(untagged)]
+#[schemars(inline)]
+pub enum StartBody {
+    Named(NamedStart),
+    Inline(Box<Document>),
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Start")]
+pub struct NamedStart {
+    #[schemars(length(max = NAME_MAX), pattern(NAME_PATTERN), example = &"two-legs")]
+    pub workflow_definition_id: DefinitionId,
+    /// By default the newest active one.
+    pub version: Option<String>,
+    #[serde(default)]
+    pub input: Json,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Started {
+    pub workflow_id: WorkflowId,
+    pub status: WorkflowStatus,
+    /// Probable mistakes in the document and the input.
+    pub warnings: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Changed {
+    pub workflow_id: WorkflowId,
+    pub status: WorkflowStatus,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Cancellation {
+    #[schemars(length(max = REASON_MAX))]
+    pub reason: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Decision {
+    /// One of the step's options.
+    #[schemars(example = &"approve")]
+    pub decision: String,
+    /// Becomes `result.data` of the step.
+    #[serde(default)]
+    pub data: Json,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Progress {
+    pub workflow_id: WorkflowId,
+    pub status: WorkflowStatus,
+    /// The share of the steps that have ended.
+    #[schemars(range(min = 0, max = 1))]
+    pub progress: f64,
+    pub current_step: Option<StepId>,
+    pub started_at: Timestamp,
+    pub completed_at: Option<Timestamp>,
+    /// Estimated from recent runs of the same definition.
+    pub estimated_completion: Option<Timestamp>,
+    /// Why it failed or was cancelled.
+    pub reason: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Status")]
+pub struct StatusResponse {
+    #[serde(flatten)]
+    pub workflow: Progress,
+    pub steps: BTreeMap<StepId, StepProgress>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct StepProgress {
+    pub status: StepStatus,
+    pub started_at: Option<Timestamp>,
+    pub completed_at: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Json::is_null")]
+    pub result: Json,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// Why a person has to retry or skip the step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub needs_decision: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Details {
+    #[serde(flatten)]
+    pub workflow: Progress,
+    pub steps: BTreeMap<StepId, StepProgress>,
+    pub document: Json,
+    /// Probable mistakes in the document.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    pub input: Json,
+    /// The latest entries, oldest first.
+    pub log: Vec<LogEntry>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct LogEntry {
+    pub at: Timestamp,
+    pub event: LogEvent,
+    pub step: Option<StepId>,
+    pub details: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum LogEvent {
+    Begun,
+    Done,
+    NotDone,
+    Undone,
+    NotUndone,
+    NoClearAnswer,
+    AttemptsUsedUp,
+    Withdrawn,
+    TimeCame,
+    EventArrived,
+    Decided,
+    TimedOut,
+    Cancelled,
+    Retried,
+    Skipped,
+    GivenUp,
+    Warning,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct ListQuery {
+    // Text, so that the error for an unknown status can name the parameter and list the choices.
+    #[schemars(extend("enum" = StatusFilter::names()))]
+    pub status: Option<String>,
+    pub definition: Option<DefinitionId>,
+    #[schemars(range(min = 1, max = LIMIT_MAX), extend("default" = LIMIT_DEFAULT))]
+    pub limit: Option<i64>,
+    /// The `next` of the previous page.
+    pub after: Option<WorkflowId>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Workflows")]
+pub struct WorkflowList {
+    pub count: usize,
+    pub items: Vec<WorkflowSummary>,
+    /// The `after` of the next page, or null on the last one.
+    pub next: Option<WorkflowId>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct WorkflowSummary {
+    pub workflow_id: WorkflowId,
+    pub definition: DefinitionId,
+    pub version: String,
+    pub status: WorkflowStatus,
+    pub needs_decision: bool,
+    pub started_at: Timestamp,
+    pub completed_at: Option<Timestamp>,
+}

@@ -1,0 +1,163 @@
+//! What people do to a workflow: cancel it, retry it, skip a step, decide a task.
+
+use api_common::TenantId;
+use api_common::chain::Chain;
+use api_common::checks::is_short;
+use axum::body::Bytes;
+use error::{Error, Result};
+use http::HeaderMap;
+use service::auth::{Principal, Right};
+use service::http::{ApiError, Json, Path, Warnings, body_text, packed};
+use workflow_api::document::Role;
+use workflow_api::workflows::{Cancellation, Changed, Decision, REASON_MAX};
+use workflow_api::{StepId, WorkflowId, WorkflowStatus};
+
+use super::app::{App, AppState, JsonResult, Owner, no_workflow, reject_ignored_limits};
+use super::workflows::load;
+use crate::engine::chains;
+use crate::engine::transition::LockedWorkflow;
+use crate::model::definition::{Definition, Kind};
+use crate::model::event::Event;
+use crate::model::size::{INPUT_MAX, check_size};
+
+pub(super) async fn cancel(
+    app: AppState,
+    Owner(owner): Owner,
+    Path(id): Path<WorkflowId>,
+    warnings: Warnings,
+    headers: HeaderMap,
+    body: Bytes,
+) -> JsonResult<Changed> {
+    let body = if body.is_empty() {
+        Cancellation::default()
+    } else {
+        let text = body_text(packed(&headers), &body, 0)?;
+        let text = str::from_utf8(&text).map_err(|error| Error::invalid("body", error.to_string()))?;
+        warnings
+            .from_str("", text)
+            .map_err(|error| Error::invalid("body", error.to_string()))?
+    };
+    reject_ignored_limits(&warnings, &["dry_run"])?;
+    cancel_one(&app, owner, id, checked_reason(body.reason)?)
+        .await
+        .map(Json)
+}
+
+pub(super) fn checked_reason(given: Option<String>) -> Result<String> {
+    let reason = given.unwrap_or_else(|| WorkflowStatus::Cancelled.to_string());
+    if !is_short(&reason, REASON_MAX) {
+        return Err(Error::invalid(
+            "reason",
+            format!("it has more than {REASON_MAX} characters"),
+        ));
+    }
+    Ok(reason)
+}
+
+pub(super) async fn cancel_one(
+    app: &App,
+    owner: TenantId,
+    id: WorkflowId,
+    reason: String,
+) -> Result<Changed, ApiError> {
+    change(app, owner, id, None, move |_| Ok(Event::Cancelled(reason.clone()))).await
+}
+
+pub(super) async fn retry(
+    app: AppState,
+    Owner(owner): Owner,
+    Path(id): Path<WorkflowId>,
+    headers: HeaderMap,
+) -> JsonResult<Changed> {
+    let cause = Some(Chain::from_headers(&headers)?);
+    change(&app, owner, id, cause, |_| Ok(Event::Retried(None)))
+        .await
+        .map(Json)
+}
+
+pub(super) async fn retry_step(
+    app: AppState,
+    Owner(owner): Owner,
+    Path((id, step)): Path<(WorkflowId, StepId)>,
+    headers: HeaderMap,
+) -> JsonResult<Changed> {
+    let cause = Some(Chain::from_headers(&headers)?);
+    let event = move |definition: &Definition| Ok(Event::Retried(Some(step_index(definition, &step)?)));
+    change(&app, owner, id, cause, event).await.map(Json)
+}
+
+pub(super) async fn skip_step(
+    app: AppState,
+    Owner(owner): Owner,
+    Path((id, step)): Path<(WorkflowId, StepId)>,
+) -> JsonResult<Changed> {
+    let event = move |definition: &Definition| step_index(definition, &step).map(Event::Skipped);
+    change(&app, owner, id, None, event).await.map(Json)
+}
+
+pub(super) async fn decide(
+    app: AppState,
+    principal: Principal,
+    Path((id, step)): Path<(WorkflowId, StepId)>,
+    Json(body): Json<Decision>,
+) -> JsonResult<Changed> {
+    let (owner, is_customer) = (TenantId::new(&principal.tenant), principal.is_customer());
+    let found = app.read({
+        let (owner, id) = (owner.clone(), id.clone());
+        move |engine, tx| {
+            let (_, definition) = load(engine, tx, &owner, &id)?;
+            let found =
+                step_index(&definition, &step).map(|step| (step, right_to_decide(&definition.steps[step].kind)));
+            // The staff makes all workflows. A customer learns nothing about them but the tasks that are meant for customers.
+            if is_customer && !matches!(found, Ok((_, Right::ChangeOwn))) {
+                return Err(no_workflow(&id));
+            }
+            found
+        }
+    });
+    let (step, right) = found.await?;
+    principal.need(right)?;
+    check_size("data", &body.data, INPUT_MAX)?;
+    let (option, by, data) = (body.decision, principal.name.clone(), body.data);
+    let event = Event::Decided { step, option, by, data };
+    change(&app, owner, id, None, move |_| Ok(event.clone()))
+        .await
+        .map(Json)
+}
+
+fn right_to_decide(kind: &Kind) -> Right {
+    match kind {
+        Kind::HumanTask {
+            role: Role::Customer, ..
+        } => Right::ChangeOwn,
+        Kind::HumanTask { role: Role::Admin, .. } => Right::Admin,
+        _ => Right::Operate,
+    }
+}
+
+fn step_index(definition: &Definition, id: &StepId) -> Result<usize> {
+    definition
+        .step(id)
+        .ok_or_else(|| Error::not_found(format!("no step {id:?}")))
+}
+
+/// Applies an event to a workflow of `owner`. With a `cause`, the workflow first becomes the next link of that chain.
+async fn change(
+    app: &App,
+    owner: TenantId,
+    id: WorkflowId,
+    cause: Option<Chain>,
+    event: impl Fn(&Definition) -> Result<Event> + Send + 'static,
+) -> Result<Changed, ApiError> {
+    app.write(move |engine, tx, now| {
+        let workflow = LockedWorkflow::lock(engine, tx, &id)?.filter(|workflow| workflow.row.owner == owner);
+        let mut workflow = workflow.ok_or_else(|| no_workflow(&id))?;
+        if let Some(cause) = &cause {
+            chains::relink(tx, &mut workflow.row, cause, now)?;
+        }
+        let event = event(&workflow.definition)?;
+        let (workflow_id, status) = (id.clone(), workflow.apply_events(tx, [event], now)?.status);
+        Ok(Changed { workflow_id, status })
+    })
+    .await
+}

@@ -1,0 +1,204 @@
+//! Sends requests to services. An error here is the result of an attempt that got no response.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use access::Access;
+use api_common::TenantId;
+use api_common::chain::Chain;
+use db::Database;
+use expr::Json;
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use outbound::{Outbound, Reply, SendError};
+use url::Url;
+use workflow_api::ServiceName;
+use workflow_api::services::Endpoint;
+
+use super::internal::{self, InternalClient};
+use super::responses::BODY_MAX_BYTES;
+use crate::model::attempt::AttemptResult;
+use crate::model::services::ConfiguredServices;
+use crate::store::services;
+
+/// How long a service is cached. Other instances that share the database see a change after at most this long.
+const CACHE_TTL: Duration = Duration::from_secs(1);
+
+/// Services by owner and name, and when they were read.
+type ServiceCache = HashMap<(TenantId, ServiceName), (Endpoint, Instant)>;
+
+/// Sends requests to services.
+#[derive(Debug, Clone)]
+pub(crate) struct ServiceClient {
+    db: Database,
+    http: Outbound,
+    internal: Option<InternalClient>,
+    configured: Arc<ConfiguredServices>,
+    cache: Arc<Mutex<ServiceCache>>,
+}
+
+impl ServiceClient {
+    pub(crate) fn new(db: Database, http: Outbound, access: &Access, configured: Arc<ConfiguredServices>) -> Self {
+        Self {
+            db,
+            http,
+            internal: InternalClient::new(access),
+            configured,
+            cache: Arc::default(),
+        }
+    }
+
+    /// A registered or configured service.
+    pub(crate) async fn find(&self, owner: &TenantId, name: &str) -> Result<Option<Endpoint>, AttemptResult> {
+        let key = (owner.clone(), ServiceName::new(name));
+        if let Some((service, read_at)) = self.cache().get(&key)
+            && read_at.elapsed() < CACHE_TTL
+        {
+            return Ok(Some(service.clone()));
+        }
+        let ((owner, name), configured) = (key.clone(), Arc::clone(&self.configured));
+        let found = self.db.read(move |tx| services::find(tx, &configured, &owner, &name));
+        let found = found.await.map_err(AttemptResult::unavailable)?;
+        if let Some(service) = &found {
+            self.cache().insert(key, (service.clone(), Instant::now()));
+        }
+        Ok(found)
+    }
+
+    /// Clears the cache. Call it after a service has changed.
+    pub(crate) fn clear_cache(&self) {
+        self.cache().clear();
+    }
+
+    fn cache(&self) -> MutexGuard<'_, ServiceCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) async fn send(&self, sent: ServiceRequest<'_>) -> Result<Reply, AttemptResult> {
+        let service = self.find(sent.owner, sent.service).await?;
+        let service = service
+            .ok_or_else(|| AttemptResult::unavailable(format!("no service {:?} is registered", sent.service)))?;
+        let has_body = sent.method != Method::GET;
+        let url = url(&service, sent.path, sent.parameters.filter(|_| !has_body))?;
+        let parameters = sent.parameters.filter(|_| has_body);
+        let mut headers = sent.headers;
+        add_headers(&mut headers, &service, sent.key)?;
+        sent.chain.insert_into(&mut headers);
+        let request = outbound::Request {
+            method: sent.method,
+            url: url.as_str(),
+            headers,
+            body: parameters.map(Json::to_string).unwrap_or_default().into(),
+            timeout: sent.timeout,
+            reply_max_bytes: BODY_MAX_BYTES + 1,
+        };
+        let is_internal =
+            internal::NAMES.contains(&sent.service) && self.configured.get(sent.service) == Some(&service);
+        let reply = match &self.internal {
+            Some(internal) if is_internal => internal.send(sent.service, sent.owner, request).await,
+            _ => self.http.send(request).await,
+        };
+        reply.map_err(|error| match error {
+            SendError::Unusable(error) => AttemptResult::Rejected(error),
+            SendError::NoConnection(error) => AttemptResult::unavailable(error),
+            SendError::NoAnswer(error) => AttemptResult::Unclear(error),
+        })
+    }
+}
+
+/// A request to a service.
+pub(crate) struct ServiceRequest<'a> {
+    pub(crate) owner: &'a TenantId,
+    pub(crate) service: &'a str,
+    pub(crate) method: Method,
+    pub(crate) path: &'a str,
+    /// The body; for `GET` the query
+    pub(crate) parameters: Option<&'a Json>,
+    pub(crate) timeout: Duration,
+    /// The idempotency key
+    pub(crate) key: &'a str,
+    /// What led to the request, in case it leads back to us
+    pub(crate) chain: &'a Chain,
+    pub(crate) headers: HeaderMap,
+}
+
+/// The URL of a call. For `GET`, the parameters are its query.
+fn url(service: &Endpoint, path: &str, parameters: Option<&Json>) -> Result<Url, AttemptResult> {
+    let rejected = |error: url::ParseError| AttemptResult::Rejected(error.to_string());
+    let base = service.url.trim_end_matches('/');
+    let mut url = Url::parse(&format!("{base}/{}", path.trim_start_matches('/'))).map_err(rejected)?;
+    // Inserted values must not lead out of the service's URL.
+    let is_inside = url
+        .as_str()
+        .strip_prefix(base)
+        .is_some_and(|rest| rest.starts_with('/'));
+    let base_url = Url::parse(base).map_err(rejected)?;
+    let climbs = path.split(['/', '?']).any(|part| matches!(part, "." | ".."));
+    if climbs || !(is_inside || url.path().starts_with(base_url.path())) {
+        return Err(AttemptResult::Rejected(format!("the path {path:?} leads elsewhere")));
+    }
+    if let Some(Json::Object(parameters)) = parameters {
+        let mut query = url.query_pairs_mut();
+        for (name, value) in parameters {
+            match value {
+                Json::Null => {}
+                Json::String(text) => drop(query.append_pair(name, text)),
+                value => drop(query.append_pair(name, &value.to_string())),
+            }
+        }
+    }
+    Ok(url)
+}
+
+fn add_headers(headers: &mut HeaderMap, service: &Endpoint, key: &str) -> Result<(), AttemptResult> {
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    // Ids are ASCII.
+    if let Ok(key) = HeaderValue::try_from(key) {
+        headers.insert(HeaderName::from_static("idempotency-key"), key);
+    }
+    if let Some(name) = &service.token_env {
+        let token = HeaderValue::try_from(format!("Bearer {}", token(name)?.trim()));
+        headers.insert(
+            AUTHORIZATION,
+            token.map_err(|_| AttemptResult::unavailable(format!("{name} is no token")))?,
+        );
+    }
+    Ok(())
+}
+
+/// The token in a variable, or in the file that the variable with `_FILE` names.
+fn token(name: &str) -> Result<String, AttemptResult> {
+    if let Ok(token) = std::env::var(name) {
+        return Ok(token);
+    }
+    let file = std::env::var(format!("{name}_FILE"));
+    let file = file
+        .map_err(|_| AttemptResult::unavailable(format!("the workflow service has neither {name} nor {name}_FILE")))?;
+    std::fs::read_to_string(file).map_err(|error| AttemptResult::unavailable(format!("{name}_FILE: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn inserted_values_stay_below_the_services_url() {
+        let service = Endpoint {
+            url: "http://pay:9100/v1/".to_owned(),
+            token_env: None,
+        };
+        let shown = |path: &str, query: Option<Json>| url(&service, path, query.as_ref()).map(String::from);
+        assert_eq!(shown("charges/7", None).as_deref(), Ok("http://pay:9100/v1/charges/7"));
+        let query = json!({ "zone": "A & B", "n": 5, "none": null });
+        assert_eq!(
+            shown("/charges", Some(query.into())).as_deref(),
+            Ok("http://pay:9100/v1/charges?n=5&zone=A+%26+B")
+        );
+        for path in ["charges/../../admin", "..", "charges/%2e%2e/%2e%2e/admin", "."] {
+            assert!(shown(path, None).is_err(), "{path}");
+        }
+    }
+}

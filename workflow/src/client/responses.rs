@@ -1,0 +1,287 @@
+//! Reads the responses of services, and classifies them as results of attempts.
+
+use std::borrow::Cow;
+
+use encoding_rs::{Encoding, ISO_2022_JP, UTF_16BE, UTF_16LE};
+use expr::Json;
+use http::StatusCode;
+use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use mime::Mime;
+use outbound::Reply;
+use service::http::{Packed, WARNING_HEADER, packed};
+use text::TextError;
+
+use crate::model::attempt::AttemptResult;
+use crate::model::event::Purpose;
+use crate::model::size::check_size;
+use crate::model::state::WARNINGS_MAX;
+
+/// Longest result of a step, in bytes.
+const RESULT_MAX: usize = 256 * 1024;
+/// Longest body that is read, also after unpacking: the longest result in UTF-16, with its byte-order mark.
+pub(super) const BODY_MAX_BYTES: usize = 2 * RESULT_MAX + 2;
+/// Characters of a body that an error quotes, and of a warning in a header.
+const QUOTED_MAX: usize = 300;
+
+/// Why a body cannot be a result.
+#[derive(Debug, thiserror::Error)]
+enum BodyError {
+    #[error("the response: {0}")]
+    Text(#[from] TextError),
+    #[error("the response is not valid {0}, which its Content-Type names")]
+    Charset(&'static str),
+    #[error("the response has Content-Encoding {0:?}; expected gzip or none")]
+    Compression(String),
+    #[error("the response has more than {RESULT_MAX} bytes")]
+    TooLarge,
+    #[error(transparent)]
+    Limit(#[from] error::Error),
+}
+
+/// Classifies a response as the result of an attempt.
+pub(crate) fn classify(reply: &Reply, purpose: Purpose) -> AttemptResult {
+    if reply.status.is_success() {
+        return result(reply).map_or_else(|error| AttemptResult::Unusable(error.to_string()), AttemptResult::Done);
+    }
+    let text = decode(reply).unwrap_or_else(|_| String::from_utf8_lossy(&reply.body));
+    // PostgreSQL cannot store NUL in a text.
+    let quoted: String = text.chars().filter(|c| *c != '\0').take(QUOTED_MAX).collect();
+    let error = format!("{}: {quoted}", reply.status);
+    let is_outcome_unknown = || text.parse::<Json>().is_ok_and(|body| body["outcome"] == "unknown");
+    match reply.status.as_u16() {
+        // A resource that does not exist needs no undo.
+        404 | 410 if matches!(purpose, Purpose::Undo(_)) => AttemptResult::Done(Json::Null),
+        401 | 403 | 404 | 408 => AttemptResult::MaybeRejected(error),
+        409 => AttemptResult::Conflict(error),
+        // A proxy answers 502 when the service behind it is down, and also when it fails in the middle of a request.
+        429 | 502 | 503 => AttemptResult::Unavailable {
+            error,
+            retry_after: reply.retry_after(),
+            may_have_acted: reply.status == StatusCode::BAD_GATEWAY || is_outcome_unknown(),
+        },
+        504 => AttemptResult::Unclear(error),
+        500..=599 if is_outcome_unknown() => AttemptResult::Unclear(error),
+        500..=599 => AttemptResult::Failed(error),
+        _ => AttemptResult::Rejected(error),
+    }
+}
+
+/// The first warnings in the headers of a response, as warnings of the step.
+pub(crate) fn warnings(reply: &Reply, service: &str, purpose: Purpose) -> Vec<String> {
+    let prefix = if matches!(purpose, Purpose::Undo(_)) {
+        "compensate: "
+    } else {
+        ""
+    };
+    let headers = reply.headers.get_all(WARNING_HEADER).iter().take(WARNINGS_MAX);
+    headers
+        .map(|header| {
+            let text: String = String::from_utf8_lossy(header.as_bytes())
+                .chars()
+                .take(QUOTED_MAX)
+                .collect();
+            format!("{prefix}the service {service:?} warns: {text}")
+        })
+        .collect()
+}
+
+/// Why a result is text although it begins like JSON. Steps that read its fields get nothing.
+pub(crate) fn json_error(result: &Json) -> Option<serde_json::Error> {
+    let text = result.as_str().filter(|text| begins_like_json(text.as_bytes()))?;
+    text.parse::<Json>().err()
+}
+
+fn begins_like_json(text: &[u8]) -> bool {
+    matches!(text.trim_ascii_start().first(), Some(b'{' | b'['))
+}
+
+/// Parses a body. An empty body is null, and a body that is not JSON becomes a string.
+fn result(reply: &Reply) -> Result<Json, BodyError> {
+    let text = match decode(reply) {
+        Ok(text) => text,
+        // A step may call for a PDF or an image only for the effect, and must not fail for that.
+        Err(BodyError::Text(TextError::NoText { .. } | TextError::NotUtf8 { .. }) | BodyError::Charset(_))
+            if !is_meant_as_json(reply) =>
+        {
+            String::from_utf8_lossy(&reply.body)
+        }
+        Err(error) => return Err(error),
+    };
+    if text.trim_ascii().is_empty() {
+        return Ok(Json::Null);
+    }
+    let result = text.parse().unwrap_or_else(|_| Json::String(text.into_owned()));
+    check_size("the response", &result, RESULT_MAX)?;
+    Ok(result)
+}
+
+fn content_type(reply: &Reply) -> Option<Mime> {
+    reply.headers.get(CONTENT_TYPE)?.to_str().ok()?.parse().ok()
+}
+
+fn is_meant_as_json(reply: &Reply) -> bool {
+    content_type(reply).is_some_and(|kind| kind.subtype() == mime::JSON || kind.suffix() == Some(mime::JSON))
+        || text::plain(&reply.body, BODY_MAX_BYTES).is_ok_and(|text| begins_like_json(&text))
+}
+
+/// The body as text. Valid UTF-8 wins over the declared charset, because many servers declare a default that they do not use.
+fn decode(reply: &Reply) -> Result<Cow<'_, str>, BodyError> {
+    if reply.body.len() > BODY_MAX_BYTES {
+        return Err(BodyError::TooLarge);
+    }
+    let bytes = text::plain(&reply.body, BODY_MAX_BYTES)?;
+    let charset = content_type(reply).and_then(|kind| {
+        let label = kind.get_param(mime::CHARSET)?;
+        Encoding::for_label(label.as_str().as_bytes())
+    });
+    // Text in these charsets can be valid UTF-8 too, but then it has control characters that other text does not.
+    let is_disguised = charset.is_some_and(|charset| [UTF_16LE, UTF_16BE, ISO_2022_JP].contains(&charset))
+        && bytes.iter().any(|byte| matches!(byte, b'\0' | b'\x1B'));
+    if !is_disguised && std::str::from_utf8(&bytes).is_ok() {
+        return Ok(match bytes {
+            Cow::Borrowed(bytes) => String::from_utf8_lossy(bytes),
+            Cow::Owned(bytes) => String::from_utf8_lossy(&bytes).into_owned().into(),
+        });
+    }
+    if packed(&reply.headers) == Packed::Other {
+        let name = String::from_utf8_lossy(reply.headers[CONTENT_ENCODING].as_bytes());
+        return Err(BodyError::Compression(name.into_owned()));
+    }
+    let Some(charset) = charset else {
+        // This fails, and names the line.
+        return Ok(text::decode(&reply.body, BODY_MAX_BYTES)?);
+    };
+    let text = charset.decode_without_bom_handling_and_without_replacement(&bytes);
+    Ok(text.ok_or(BodyError::Charset(charset.name()))?.into_owned().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::time::Duration;
+
+    use flate2::Compression;
+    use flate2::write::GzEncoder;
+
+    use super::*;
+
+    const ORDER: &str = r#"{"id":12345678901234567890123,"name":"Müller €","price":1.10}"#;
+
+    fn classified(status: u16, headers: &[(&str, &str)], body: &[u8]) -> AttemptResult {
+        let header = |(name, value): &(&str, &str)| (name.parse().unwrap(), value.parse().unwrap());
+        let reply = Reply {
+            status: StatusCode::from_u16(status).unwrap(),
+            headers: headers.iter().map(header).collect(),
+            body: body.to_vec().into(),
+            took: Duration::ZERO,
+        };
+        classify(&reply, Purpose::Call)
+    }
+
+    fn gzip(bytes: &[u8]) -> Vec<u8> {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(bytes).unwrap();
+        encoder.finish().unwrap()
+    }
+
+    fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(unit).collect()
+    }
+
+    #[test]
+    fn json_is_the_same_in_every_encoding() {
+        let marked = format!("\u{FEFF}{ORDER}");
+        let windows = encoding_rs::WINDOWS_1252.encode(ORDER).0.into_owned();
+        for (kind, body) in [
+            ("application/json", ORDER.into()),
+            ("application/json", marked.clone().into_bytes()),
+            ("application/json", utf16(&marked, u16::to_le_bytes)),
+            ("text/plain", utf16(ORDER, u16::to_be_bytes)),
+            ("application/json; charset=utf-16", utf16(&marked, u16::to_be_bytes)),
+            ("application/json", gzip(marked.as_bytes())),
+            ("application/json; charset=ISO-8859-1", windows.clone()),
+            ("application/json;charset=\"windows-1252\"", gzip(&windows)),
+            ("application/json; charset=ISO-8859-1", ORDER.into()),
+        ] {
+            match classified(200, &[("content-type", kind)], &body) {
+                AttemptResult::Done(result) => assert_eq!(result.to_string(), ORDER, "{kind}"),
+                other => panic!("{kind}: {other:?}"),
+            }
+        }
+        let japanese = encoding_rs::SHIFT_JIS.encode("\"東京\"").0;
+        let read = classified(
+            200,
+            &[("content-type", "application/json; charset=Shift_JIS")],
+            &japanese,
+        );
+        assert_eq!(read, AttemptResult::Done("東京".into()));
+    }
+
+    #[test]
+    fn what_cannot_be_read_says_why() {
+        let (json, packed) = (("content-type", "application/json"), gzip(ORDER.as_bytes()));
+        for (header, body, why) in [
+            (
+                ("content-type", "text/html"),
+                b"{\"name\":\"M\xFCller\"}".to_vec(),
+                "not UTF-8",
+            ),
+            (
+                ("content-type", "application/json; charset=utf-8"),
+                b"\"M\xFCller\"".to_vec(),
+                "not valid UTF-8",
+            ),
+            (json, packed[..packed.len() - 9].to_vec(), "gzip"),
+            (json, gzip(&vec![b' '; 4 * BODY_MAX_BYTES]), "more than"),
+            (json, vec![b' '; BODY_MAX_BYTES + 1], "more than"),
+            (
+                ("content-encoding", "br"),
+                b"\x8B\x00\x80{}\x03".to_vec(),
+                "Content-Encoding \"br\"",
+            ),
+        ] {
+            match classified(200, &[header], &body) {
+                AttemptResult::Unusable(error) => assert!(error.contains(why), "{error}"),
+                other => panic!("{why}: {other:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn other_bodies_are_text_or_null() {
+        assert_eq!(classified(200, &[], b"OK"), AttemptResult::Done("OK".into()));
+        assert_eq!(
+            classified(200, &[], b"\xEF\xBB\xBF\r\n"),
+            AttemptResult::Done(Json::Null)
+        );
+        assert_eq!(
+            classified(200, &[], b"%PDF-1.7"),
+            AttemptResult::Done("%PDF-1.7".into())
+        );
+        assert!(json_error(&r#"{"score":NaN}"#.into()).is_some() && json_error(&"OK".into()).is_none());
+    }
+
+    #[test]
+    fn errors_are_decoded_too() {
+        let body = utf16("no stock", u16::to_le_bytes);
+        assert_eq!(
+            classified(400, &[], &body),
+            AttemptResult::Rejected("400 Bad Request: no stock".to_owned())
+        );
+        let unknown = gzip(br#"{"outcome":"unknown"}"#);
+        assert!(matches!(classified(500, &[], &unknown), AttemptResult::Unclear(_)));
+        let dates = [
+            ("date", "Tue, 01 Dec 2026 09:30:00 GMT"),
+            ("retry-after", "Tue, 01 Dec 2026 09:32:00 GMT"),
+        ];
+        let AttemptResult::Unavailable {
+            retry_after,
+            may_have_acted,
+            ..
+        } = classified(503, &dates, &unknown)
+        else {
+            panic!("503 means unavailable");
+        };
+        assert_eq!((retry_after, may_have_acted), (Some(Duration::from_mins(2)), true));
+    }
+}

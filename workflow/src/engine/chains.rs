@@ -1,0 +1,198 @@
+//! Bounds the workflows that cause one another.
+//!
+//! A [`Chain`] bounds its own length, but a loop in which each workflow starts two would still start a million. So the workflows
+//! of all branches are counted in one row. Loops get a small budget; large batches without a loop get a large one.
+//!
+//! A recurring job, which waits and then starts itself again, is no runaway loop. So a workflow that has run long enough may hand its
+//! place to one successor, which is not counted. Further successors are, and so the number of such jobs stays bounded.
+
+use std::time::Duration;
+
+use api_common::TenantId;
+use api_common::chain::{Chain, ChainTooLong};
+use clock::Timestamp;
+use db::{DbError, Transaction};
+use error::{Error, Result};
+
+use crate::store::chains::{self, Counts};
+use crate::store::workflows::WorkflowRow;
+
+/// Most workflows of a chain that start after a definition has occurred a second time.
+const LOOPING_MAX: i64 = 200;
+/// Most workflows below the first one's direct children. Those are not counted, because its document bounds them.
+const DESCENDANTS_MAX: i64 = 10_000;
+/// How long a workflow must have run to hand its place on.
+const RECURRING_MIN: Duration = Duration::from_mins(1);
+
+/// Why a chain may not start another workflow.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum ChainLimit {
+    #[error(transparent)]
+    Length(#[from] ChainTooLong),
+    #[error("the chain is too large: it has started {LOOPING_MAX} workflows in a loop, which is the limit")]
+    Looping,
+    #[error("the chain is too large: it has started {DESCENDANTS_MAX} workflows, which is the limit")]
+    Descendants,
+}
+
+impl ChainLimit {
+    /// Logs that a workflow was stopped, and returns the reason for users.
+    pub(super) fn report(&self, cause: &Chain, definition: &str) -> String {
+        let origin = cause.origin().unwrap_or_default();
+        tracing::warn!(definition, origin, "a workflow was not run: {self}");
+        format!("{self}; it began with workflow {origin}")
+    }
+}
+
+/// A workflow that is about to run because of `cause`.
+pub(super) struct Link<'a> {
+    pub(super) owner: &'a TenantId,
+    pub(super) cause: &'a Chain,
+    pub(super) workflow: &'a str,
+    pub(super) definition: &'a str,
+}
+
+impl Link<'_> {
+    /// Counts the workflow, and returns its own chain or the limit that forbids it.
+    pub(super) fn admit(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<Result<Chain, ChainLimit>, DbError> {
+        if self.takes_over(tx, now)? {
+            return Ok(Ok(self.cause.replacing_last(self.workflow)));
+        }
+        let chain = match self.cause.through_workflow(self.workflow, self.definition) {
+            Ok(chain) => chain,
+            Err(error) => return Ok(Err(error.into())),
+        };
+        let (is_descendant, has_loop) = (chain.depth() > 2, chain.has_loop());
+        if !is_descendant && !has_loop {
+            return Ok(Ok(chain));
+        }
+        let added = Counts {
+            descendants: is_descendant.into(),
+            looping: has_loop.into(),
+        };
+        let counts = chains::add(tx, self.owner, chain.origin().unwrap_or_default(), &added, now)?;
+        Ok(if has_loop && counts.looping > LOOPING_MAX {
+            Err(ChainLimit::Looping)
+        } else if is_descendant && counts.descendants > DESCENDANTS_MAX {
+            Err(ChainLimit::Descendants)
+        } else {
+            Ok(chain)
+        })
+    }
+
+    /// Whether the workflow is the one successor of a recurring job. If so, that job can have no other.
+    fn takes_over(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<bool, DbError> {
+        let Some(predecessor) = self.cause.last_of(self.definition) else {
+            return Ok(false);
+        };
+        chains::claim_succession(tx, self.owner, predecessor, RECURRING_MIN, now)
+    }
+
+    /// Like [`Self::admit`], for a request: a limit is an error.
+    pub(super) fn admit_or_reject(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<Chain> {
+        let admitted = self.admit(tx, now)?;
+        admitted.map_err(|limit| Error::invalid("chain", limit.report(self.cause, self.definition)))
+    }
+}
+
+/// Makes a workflow that is being retried the next link of `cause`. Otherwise a workflow that retries whatever fails would never
+/// lengthen a chain. A person's retry has an empty cause, and so begins a new chain.
+pub(crate) fn relink(tx: &mut dyn Transaction, row: &mut WorkflowRow, cause: &Chain, now: Timestamp) -> Result<()> {
+    if cause.is_empty() {
+        chains::reset(tx, &row.owner, &row.state.id)?;
+    }
+    let link = Link {
+        owner: &row.owner,
+        cause,
+        workflow: &row.state.id,
+        definition: &row.definition_id,
+    };
+    row.state.0.chain = link.admit_or_reject(tx, now)?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use db::Database;
+    use serde_json::json;
+
+    use super::*;
+    use crate::engine::{Engine, start};
+    use crate::model::start_request::StartRequest;
+    use crate::store::{MIGRATIONS, workflows};
+
+    /// Every `period`, each workflow starts `successors` of its own definition. Returns how many start in each round.
+    async fn rounds(count: u32, period: Duration, successors: usize) -> Vec<usize> {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
+        let sizes = db.write::<_, Error>(move |tx| {
+            let document = json!({ "id": "job", "steps": [{ "id": "a", "type": "wait", "for": "1d" }] });
+            let (engine, owner) = (Engine::for_tests(), TenantId::new("a"));
+            let (mut causes, mut sizes) = (vec![Chain::default()], Vec::new());
+            for round in 1..=count {
+                let mut chains = Vec::new();
+                for (number, cause) in causes.into_iter().enumerate() {
+                    let request = StartRequest::new((&document).into(), format!("{round}.{number}"), cause)?;
+                    match start::requested(&engine, tx, &owner, &request, Timestamp::EPOCH + period * round) {
+                        Ok((started, _)) => chains.push(
+                            workflows::find(tx, &owner, &started.workflow_id)?
+                                .unwrap()
+                                .state
+                                .0
+                                .chain,
+                        ),
+                        Err(error) => assert_eq!(error.field(), Some("chain"), "{error}"),
+                    }
+                }
+                sizes.push(chains.len());
+                causes = chains.into_iter().flat_map(|chain| vec![chain; successors]).collect();
+            }
+            Ok(sizes)
+        });
+        sizes.await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_recurring_job_goes_on_but_cannot_multiply() {
+        assert_eq!(rounds(250, RECURRING_MIN, 1).await, [1; 250]);
+        assert_eq!(
+            rounds(30, RECURRING_MIN - Duration::from_millis(1), 1)
+                .await
+                .iter()
+                .sum::<usize>(),
+            20
+        );
+        assert_eq!(rounds(11, RECURRING_MIN, 2).await[7..], [128, 201, 201, 201]);
+    }
+
+    #[tokio::test]
+    async fn a_batch_without_a_loop_has_the_large_budget() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
+        let parent = Chain::default().through_workflow("first", "parent").unwrap();
+        let child = parent.through_workflow("second", "child").unwrap();
+        let admitted = db.write::<_, DbError>(move |tx| {
+            let mut count = |owner: &str, cause: &Chain, definition: &str| {
+                let link = Link {
+                    owner: &owner.into(),
+                    cause,
+                    workflow: "next",
+                    definition,
+                };
+                let tries = 0..=DESCENDANTS_MAX;
+                tries
+                    .take_while(|_| link.admit(tx, Timestamp::EPOCH).unwrap().is_ok())
+                    .count() as i64
+            };
+            Ok([
+                count("a", &child, "grandchild"),
+                count("a", &parent, "child"),
+                count("b", &child, "parent"),
+            ])
+        });
+        assert_eq!(
+            admitted.await.unwrap(),
+            [DESCENDANTS_MAX, DESCENDANTS_MAX + 1, LOOPING_MAX]
+        );
+    }
+}

@@ -1,0 +1,54 @@
+//! What all transactions of a process share.
+
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use db::{DbError, Transaction};
+use error::Result;
+use lru::LruCache;
+
+use crate::metrics::WorkflowMetrics;
+use crate::model::definition::Definition;
+use crate::model::services::ConfiguredServices;
+use crate::store;
+
+/// Capacity of the cache of parsed documents.
+const CACHE_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
+
+#[derive(Debug)]
+pub(crate) struct Engine {
+    pub(crate) configured: Arc<ConfiguredServices>,
+    pub(crate) metrics: Arc<WorkflowMetrics>,
+    /// Parsed documents by hash.
+    cache: Mutex<LruCache<String, Arc<Definition>>>,
+}
+
+impl Engine {
+    pub(crate) fn new(configured: Arc<ConfiguredServices>, metrics: Arc<WorkflowMetrics>) -> Self {
+        let cache = Mutex::new(LruCache::new(CACHE_MAX));
+        Self {
+            configured,
+            metrics,
+            cache,
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn for_tests() -> Self {
+        let metrics = WorkflowMetrics::new(&service::metrics::Metrics::new("test"));
+        Self::new(Arc::default(), Arc::new(metrics))
+    }
+
+    /// The document with this hash.
+    pub(crate) fn definition(&self, tx: &mut dyn Transaction, hash: &str) -> Result<Arc<Definition>> {
+        let cache = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(definition) = cache().get(hash) {
+            return Ok(Arc::clone(definition));
+        }
+        let document = store::definitions::document(tx, hash)?;
+        let document = document.ok_or_else(|| DbError::Unexpected("a document is missing".to_owned()))?;
+        let definition = Arc::new(Definition::stored(&document)?);
+        cache().put(hash.to_owned(), Arc::clone(&definition));
+        Ok(definition)
+    }
+}

@@ -1,0 +1,104 @@
+//! Brings external events to the steps that wait for them and to the definitions that they trigger.
+//!
+//! A workflow consumes each event at most once.
+
+use std::time::Duration;
+
+use api_common::TenantId;
+use api_common::chain::Chain;
+use clock::Timestamp;
+use db::{DbError, Json, Transaction};
+
+use crate::model::external::ExternalEvent;
+use crate::model::start_request::StartPlan;
+use crate::store;
+use crate::store::events::{self, NewWait};
+use crate::store::queue::{ArrivalTask, StartTask, Task};
+
+/// An event stamped up to this long before a workflow started may still be meant for it.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
+
+/// Consumes the oldest matching event since a time, and returns its data. If there is none, registers the wait.
+pub(super) fn begin_wait(
+    tx: &mut dyn Transaction,
+    wait: &NewWait<'_>,
+    since: Timestamp,
+) -> Result<Option<expr::Json>, DbError> {
+    events::lock_name(tx, wait.owner, wait.name, Some(wait.key).filter(|key| !key.is_empty()))?;
+    let Some(event) = events::oldest_match(tx, wait, since - CLOCK_SKEW_MAX)? else {
+        events::insert_wait(tx, wait)?;
+        return Ok(None);
+    };
+    events::consume(tx, wait.workflow_id, wait.name, &event.id)?;
+    Ok(Some(event.data.0))
+}
+
+/// Ends a step's wait. An event that was on its way to the step is released, so that a retry finds it.
+pub(super) fn end_wait(tx: &mut dyn Transaction, job_id: &str) -> Result<(), DbError> {
+    events::delete_wait(tx, job_id)?;
+    match store::queue::find_arrival(tx, job_id)? {
+        Some(arrival) => events::release(tx, &arrival.workflow, &arrival.name, &arrival.event),
+        None => Ok(()),
+    }
+}
+
+/// Stores an event once. Each step that waits for it gets it in a job of its own. False if it was stored before.
+pub(crate) fn publish(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    event: &ExternalEvent,
+    now: Timestamp,
+) -> Result<bool, DbError> {
+    events::lock_name(tx, owner, &event.name, Some(&event.key))?;
+    if !events::insert(tx, owner, event, now)? {
+        return Ok(false);
+    }
+    for wait in events::waits_for(tx, owner, event)? {
+        // Two steps of one workflow do not get the same event.
+        if events::consume(tx, &wait.workflow_id, &event.name, &event.id)? {
+            events::delete_wait(tx, &wait.job_id)?;
+            let arrival = ArrivalTask {
+                workflow: wait.workflow_id,
+                job: wait.job.0,
+                owner: owner.clone(),
+                name: event.name.clone(),
+                event: event.id.clone(),
+            };
+            // The same id replaces the step's timeout.
+            Task::Arrival(Json(arrival)).enqueue(tx, &wait.job_id, now)?;
+        }
+    }
+    Ok(true)
+}
+
+/// Enqueues a start for each definition that an event triggers. `follows`: the event is the end of a workflow.
+pub(crate) fn trigger(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    event: &ExternalEvent,
+    cause: &Chain,
+    follows: bool,
+    now: Timestamp,
+) -> Result<(), DbError> {
+    for triggered in store::definitions::triggered_by(tx, owner, &event.name)? {
+        let key = format!("trigger {} {} {}", event.name, event.id, triggered.id);
+        let job_id = format!("{owner} {key}");
+        let plan = StartPlan {
+            definition_id: triggered.id,
+            version: triggered.version,
+            document_hash: triggered.document_hash,
+            input: event.to_input(),
+            key,
+            body_hash: String::new(),
+            follows,
+            cause: cause.clone(),
+        };
+        let start = StartTask {
+            owner: owner.clone(),
+            plan,
+            triggered_at: Some(now),
+        };
+        Task::Start(Json(start)).enqueue(tx, &job_id, now)?;
+    }
+    Ok(())
+}

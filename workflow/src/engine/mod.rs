@@ -1,0 +1,15 @@
+//! Applies the rules of `model` to what `store` holds. Every function is part of its caller's transaction.
+//!
+//! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
+//! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
+//! - `events`: external events, and the steps that wait for them
+
+pub(crate) mod chains;
+mod context;
+pub(crate) mod definitions;
+pub(crate) mod events;
+mod notify;
+pub(crate) mod start;
+pub(crate) mod transition;
+
+pub(crate) use context::Engine;

@@ -1,0 +1,118 @@
+//! Notifies the distributor when a workflow ends or a step needs a person. An end is also an event for other workflows.
+
+use clock::Timestamp;
+use db::Transaction;
+use error::{Error, Result};
+use expr::Json;
+use workflow_api::events::Notification;
+use workflow_api::{StepStatus, WorkflowStatus};
+
+use super::events;
+use crate::model::definition::{Definition, Kind};
+use crate::model::external::{ExternalEvent, end_event_name};
+use crate::model::state::State;
+use crate::store::queue::{NotifyTask, Task};
+use crate::store::workflows::WorkflowRow;
+
+/// The parts of a workflow's state whose change is reported.
+pub(super) struct Snapshot {
+    pub(super) status: WorkflowStatus,
+    ended_at: Option<Timestamp>,
+    /// The status of each step, and whether it needs a decision.
+    steps: Vec<(StepStatus, bool)>,
+}
+
+impl Snapshot {
+    pub(super) fn new(state: &State) -> Self {
+        Self {
+            status: state.status,
+            ended_at: state.ended_at,
+            steps: state
+                .steps
+                .iter()
+                .map(|step| (step.status, step.needs.is_some()))
+                .collect(),
+        }
+    }
+
+    /// The name of each notification that is due in `state`, and the step that it is about.
+    fn changes(&self, definition: &Definition, state: &State) -> Vec<(String, Option<usize>)> {
+        let mut changes = Vec::new();
+        // A retry can fail again within one transition, which changes only the time.
+        if state.status.has_ended() && (state.status, state.ended_at) != (self.status, self.ended_at) {
+            changes.push((end_event_name(state.status), None));
+        }
+        for (number, (&(status, needed_decision), step)) in self.steps.iter().zip(&state.steps).enumerate() {
+            let is_human_task = matches!(definition.steps[number].kind, Kind::HumanTask { .. });
+            if is_human_task && step.status == StepStatus::Running && status != StepStatus::Running {
+                changes.push(("workflow_approval".to_owned(), Some(number)));
+            }
+            if step.needs.is_some() && !needed_decision {
+                changes.push(("workflow_needs_decision".to_owned(), Some(number)));
+            }
+        }
+        changes
+    }
+}
+
+/// Enqueues the notifications about what has changed since `before`. True if there are any.
+pub(super) fn notify(
+    tx: &mut dyn Transaction,
+    workflow: &WorkflowRow,
+    definition: &Definition,
+    before: &Snapshot,
+    now: Timestamp,
+) -> Result<bool> {
+    let (owner, state) = (&workflow.owner, &workflow.state.0);
+    let changes = before.changes(definition, state);
+    let has_changes = !changes.is_empty();
+    for (index, (name, step)) in changes.into_iter().enumerate() {
+        let notification = Notification {
+            id: state.id.clone(),
+            workflow: workflow.definition_id.clone(),
+            status: state.status,
+            step: step.map(|step| definition.steps[step].id.clone()),
+            reason: step.map_or(&state.reason, |step| &state.steps[step].needs).clone(),
+        };
+        let data = Json::from_serialize(&notification).map_err(Error::internal)?;
+        let id = format!("{}.tell.{}.{index}", state.id, workflow.log_length);
+        let task = NotifyTask {
+            owner: owner.clone(),
+            message: submission(&name, data.clone()),
+            chain: state.chain.clone(),
+        };
+        Task::Notify(db::Json(task)).enqueue(tx, &id, now)?;
+        if step.is_none() {
+            let event = ExternalEvent {
+                id: id.into(),
+                name,
+                key: state.id.to_string(),
+                data,
+            };
+            if events::publish(tx, owner, &event, now)? && !state.follows {
+                events::trigger(tx, owner, &event, &state.chain, true, now)?;
+            }
+        }
+    }
+    Ok(has_changes)
+}
+
+/// The request to the distributor. It is stored with its job, so it leaves out the optional fields of a submission.
+fn submission(data_type: &str, payload: Json) -> Json {
+    Json::object([("data_type", data_type.into()), ("payload", payload)])
+}
+
+#[cfg(test)]
+mod tests {
+    use distributor_api::submission::Submission;
+
+    #[test]
+    fn the_distributor_reads_a_notification_as_a_submission_to_all_subscribers() {
+        let request = super::submission("workflow_failed", 7.into()).to_string();
+        let read: Submission = serde_json::from_str(&request).unwrap();
+        assert_eq!(
+            (read.data_type.as_str(), read.payload.get(), read.is_published()),
+            ("workflow_failed", "7", true)
+        );
+    }
+}

@@ -1,0 +1,171 @@
+//! Starts workflows, at most once per key: on request, or because of an event.
+//!
+//! Nobody waits for the response to a triggered start. So one that cannot run is stored as a failed workflow, with the reason.
+
+use api_common::TenantId;
+use clock::Timestamp;
+use db::Transaction;
+use error::{Error, Result};
+use expr::Values;
+use uuid::Uuid;
+use workflow_api::WorkflowStatus;
+use workflow_api::workflows::Started;
+
+use super::chains::Link;
+use super::context::Engine;
+use super::definitions;
+use super::transition::LockedWorkflow;
+use crate::model::definition::Definition;
+use crate::model::event::Event;
+use crate::model::start_request::{StartPlan, StartRequest, Target};
+use crate::model::state::State;
+use crate::store;
+use crate::store::queue::StartTask;
+use crate::store::workflows::{self, WorkflowRow};
+
+/// Starts the workflow of a request. The flag is false if it was started earlier under the same key.
+///
+/// # Errors
+/// There is no such definition, the key was used with another body, or the chain has reached a limit.
+pub(crate) fn requested(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    request: &StartRequest,
+    now: Timestamp,
+) -> Result<(Started, bool)> {
+    let (version, document_hash, mut warnings) = match &request.target {
+        Target::Inline { document, definition } => {
+            let hash = store::definitions::put_document(tx, document, now)?;
+            let warnings = definitions::warnings(engine, tx, owner, definition, None, now)?;
+            (definition.version.clone(), hash, warnings)
+        }
+        Target::Named { id, version, .. } => {
+            let stored = definitions::find(tx, owner, id, version.as_deref())?;
+            let definition = engine.definition(tx, &stored.document_hash)?;
+            let warnings = definitions::warnings(engine, tx, owner, &definition, Some(&stored), now)?;
+            (stored.version, stored.document_hash, warnings)
+        }
+    };
+    warnings.extend(request.input_warning());
+    if let Some(existing) = workflows::find_by_key(tx, owner, &request.key)? {
+        if !request.has_body(&existing.body_hash) {
+            return Err(Error::key_reused(format!("workflow {}", existing.id)));
+        }
+        let (workflow_id, status) = (existing.id, existing.status);
+        return Ok((
+            Started {
+                workflow_id,
+                status,
+                warnings,
+            },
+            false,
+        ));
+    }
+    let definition = engine.definition(tx, &document_hash)?;
+    let plan = request.plan(definition.id.clone(), version, document_hash);
+    let mut state = new_state(&plan, &definition);
+    let workflow_id = state.id.clone();
+    state.chain = link(owner, &plan, &state).admit_or_reject(tx, now)?;
+    let row = workflows::insert(tx, owner, &plan, state, now)?;
+    let status = LockedWorkflow::new(engine, row, definition)
+        .apply_events(tx, [Event::Started], now)?
+        .status;
+    Ok((
+        Started {
+            workflow_id,
+            status,
+            warnings,
+        },
+        true,
+    ))
+}
+
+/// Starts the workflow that an event has triggered, if the trigger's condition holds.
+pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartTask, now: Timestamp) -> Result<()> {
+    let (plan, owner) = (&task.plan, &task.owner);
+    let definition = engine.definition(tx, &plan.document_hash)?;
+    let mut warnings = Vec::new();
+    if let Some(condition) = definition
+        .trigger
+        .as_ref()
+        .and_then(|trigger| trigger.condition.as_ref())
+    {
+        let evaluated = condition.evaluate(&Values::object([("input", Values::from_json(&plan.input))]));
+        warnings.extend(
+            evaluated
+                .warnings
+                .iter()
+                .map(|warning| format!("trigger.condition: {warning}")),
+        );
+        match evaluated.result {
+            Ok(true) => {}
+            Ok(false) => {
+                let (owner, definition) = (owner.as_str(), plan.definition_id.as_str());
+                for warning in warnings {
+                    tracing::warn!(owner, definition, warning, "an event started no workflow");
+                }
+                return Ok(());
+            }
+            Err(error) => return fail_triggered(engine, tx, task, &format!("trigger.condition: {error}"), now),
+        }
+    }
+    if workflows::find_by_key(tx, owner, &plan.key)?.is_some() {
+        return Ok(());
+    }
+    let mut state = new_state(plan, &definition);
+    state.chain = match link(owner, plan, &state).admit(tx, now)? {
+        Ok(chain) => chain,
+        Err(limit) => return fail_triggered(engine, tx, task, &limit.report(&plan.cause, &plan.definition_id), now),
+    };
+    state.triggered_at = task.triggered_at;
+    let row = insert_triggered(tx, task, state, now)?;
+    let events = [Event::Started]
+        .into_iter()
+        .chain(warnings.into_iter().map(Event::Warned));
+    LockedWorkflow::new(engine, row, definition)
+        .apply_events(tx, events, now)
+        .map(drop)
+}
+
+/// Stores a triggered workflow as failed before its first step. Its end is no event, because that could continue a chain.
+pub(crate) fn fail_triggered(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    task: &StartTask,
+    reason: &str,
+    now: Timestamp,
+) -> Result<()> {
+    if workflows::find_by_key(tx, &task.owner, &task.plan.key)?.is_some() {
+        return Ok(());
+    }
+    let mut state = new_state(&task.plan, &*engine.definition(tx, &task.plan.document_hash)?);
+    (state.status, state.reason) = (WorkflowStatus::Failed, Some(format!("it was not run: {reason}")));
+    (state.started_at, state.ended_at) = (now, Some(now));
+    engine.metrics.count_end(tx, &state, now);
+    insert_triggered(tx, task, state, now).map(drop)
+}
+
+/// Stores a triggered workflow. It has consumed its trigger, so a step that waits for the same name gets the next event.
+fn insert_triggered(tx: &mut dyn Transaction, task: &StartTask, state: State, now: Timestamp) -> Result<WorkflowRow> {
+    let row = workflows::insert(tx, &task.owner, &task.plan, state, now)?;
+    let field = |name: &str| task.plan.input[name].as_str().unwrap_or_default();
+    store::events::consume(tx, &row.state.id, field("event"), field("id"))?;
+    Ok(row)
+}
+
+/// The state of a workflow before it starts, with a new id.
+fn new_state(plan: &StartPlan, definition: &Definition) -> State {
+    let mut state = State::new(Uuid::now_v7().to_string().into(), definition, plan.input.clone());
+    state.follows = plan.follows;
+    state
+}
+
+fn link<'a>(owner: &'a TenantId, plan: &'a StartPlan, state: &'a State) -> Link<'a> {
+    Link {
+        owner,
+        cause: &plan.cause,
+        workflow: &state.id,
+        definition: &plan.definition_id,
+    }
+}

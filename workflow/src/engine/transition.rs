@@ -1,0 +1,180 @@
+//! Applies events to a stored workflow, and stores what has to be done next.
+//!
+//! Everything that an event changes is one transaction: the state, the log, and the jobs for calls and timers. So no workflow
+//! waits for a call that does not exist.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use clock::Timestamp;
+use db::{DbError, Json, Transaction};
+use error::Result;
+use jobs::{Next, queue};
+use workflow_api::workflows::LogEvent;
+use workflow_api::{WorkflowId, WorkflowStatus};
+
+use super::context::Engine;
+use super::events;
+use super::notify::{Snapshot, notify};
+use crate::model::apply::apply;
+use crate::model::attempt::KEY_LIFETIME;
+use crate::model::definition::Definition;
+use crate::model::event::{Command, Event, JobKey};
+use crate::model::log::Line;
+use crate::store::events::NewWait;
+use crate::store::queue::{CallTask, Task, TimerTask};
+use crate::store::workflows::{self, NewLogEntry, WorkflowRow};
+
+/// A workflow whose row this transaction has locked or inserted.
+#[derive(Debug)]
+pub(crate) struct LockedWorkflow<'a> {
+    engine: &'a Engine,
+    pub(crate) row: WorkflowRow,
+    pub(crate) definition: Arc<Definition>,
+    /// The jobs stored since the workflow was locked.
+    next: Next,
+}
+
+/// The result of applying events to a workflow.
+#[derive(Debug)]
+pub(crate) struct Transition {
+    pub(crate) status: WorkflowStatus,
+    /// The jobs that follow.
+    pub(crate) next: Next,
+}
+
+impl<'a> LockedWorkflow<'a> {
+    pub(super) fn new(engine: &'a Engine, row: WorkflowRow, definition: Arc<Definition>) -> Self {
+        Self {
+            engine,
+            row,
+            definition,
+            next: Next::default(),
+        }
+    }
+
+    /// Loads and locks a workflow of any owner.
+    pub(crate) fn lock(engine: &'a Engine, tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<Self>> {
+        let Some(row) = workflows::lock(tx, id)? else {
+            return Ok(None);
+        };
+        let definition = engine.definition(tx, &row.document_hash)?;
+        Ok(Some(Self::new(engine, row, definition)))
+    }
+
+    /// Applies events, and stores what they change.
+    ///
+    /// # Errors
+    /// The workflow's state does not allow the first event.
+    pub(crate) fn apply_events(
+        mut self,
+        tx: &mut dyn Transaction,
+        events: impl IntoIterator<Item = Event>,
+        now: Timestamp,
+    ) -> Result<Transition> {
+        let (before, ended_steps) = (Snapshot::new(&self.row.state), self.row.state.ended_steps());
+        let mut events: VecDeque<Event> = events.into_iter().collect();
+        while let Some(event) = events.pop_front() {
+            let line = Line::about(&event);
+            let commands = apply(&self.definition, &mut self.row.state.0, event, now)?;
+            self.log(tx, line, now)?;
+            for command in commands {
+                events.extend(self.execute(tx, command, now)?);
+            }
+        }
+        let status = self.row.state.status;
+        if self.row.state.ended_steps() != ended_steps || status != before.status {
+            self.row.progressed_at = now;
+        }
+        workflows::update(tx, &self.row, self.row.state.is_waiting(&self.definition))?;
+        self.next.has_others |= notify(tx, &self.row, &self.definition, &before, now)?;
+        self.engine.metrics.count_end(tx, &self.row.state, now);
+        Ok(Transition {
+            status,
+            next: self.next,
+        })
+    }
+
+    fn log(&mut self, tx: &mut dyn Transaction, line: Option<Line>, now: Timestamp) -> Result<(), DbError> {
+        if let Some(Line { event, step, details }) = line {
+            let entry = NewLogEntry {
+                workflow_id: &self.row.state.id,
+                number: self.row.log_length,
+                at: now,
+                event,
+                step: step.map(|step| &self.definition.steps[step].id),
+                details,
+            };
+            workflows::append_log(tx, &entry)?;
+        }
+        // Events without a line count too, because the ids of notifications are made of this number.
+        self.row.log_length += 1;
+        Ok(())
+    }
+
+    /// Executes a command. Returns the resulting event if the command completes at once.
+    fn execute(
+        &mut self,
+        tx: &mut dyn Transaction,
+        command: Command,
+        now: Timestamp,
+    ) -> Result<Option<Event>, DbError> {
+        let (owner, state) = (&self.row.owner, &self.row.state);
+        let id_of = |job: JobKey| job.id(&state.id, &self.definition);
+        let deadline_id = || format!("{}.deadline", state.id);
+        let timer = |job| {
+            Json(TimerTask {
+                workflow: state.id.clone(),
+                job,
+            })
+        };
+        match command {
+            Command::Call(plan) => {
+                let job_id = id_of(plan.job);
+                let call = CallTask {
+                    workflow: state.id.clone(),
+                    owner: owner.clone(),
+                    plan,
+                    chain: state.chain.clone(),
+                };
+                Task::Call(Json(call)).enqueue(tx, &job_id, now)?;
+                self.next.has_others |= self.next.id.is_some();
+                self.next.id.get_or_insert(job_id);
+            }
+            Command::Repeat(job) => {
+                queue::replay(tx, &id_of(job), now, now + KEY_LIFETIME)?;
+                self.next.has_others = true;
+            }
+            Command::Withdraw(job) => return Ok(queue::cancel(tx, &id_of(job))?.then_some(Event::Withdrawn(job))),
+            Command::SetTimer(job, at) => {
+                Task::Timer(timer(Some(job))).enqueue(tx, &id_of(job), at)?;
+                self.next.has_others = true;
+            }
+            Command::SetDeadline(at) => {
+                Task::Deadline(timer(None)).enqueue(tx, &deadline_id(), at)?;
+                self.next.has_others = true;
+            }
+            Command::ClearDeadline => _ = queue::delete(tx, &deadline_id())?,
+            Command::DeleteJob(job) => {
+                let job_id = id_of(job);
+                events::end_wait(tx, &job_id)?;
+                queue::delete(tx, &job_id)?;
+            }
+            Command::Warn { step, text } => {
+                self.log(tx, Some(Line::new(LogEvent::Warning, Some(step), Some(&text))), now)?
+            }
+            Command::Await { job, name, key, since } => {
+                let wait = NewWait {
+                    job_id: &id_of(job),
+                    workflow_id: &state.id,
+                    job: Json(job),
+                    owner,
+                    name: &name,
+                    key: &key.unwrap_or_default(),
+                };
+                return Ok(events::begin_wait(tx, &wait, since)?.map(|data| Event::Arrived(job, data)));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,274 @@
+//! The transition function: what an event changes, and what has to be done next.
+
+use clock::Timestamp;
+use error::{Error, Result};
+use expr::Json;
+use workflow_api::{StepStatus, WorkflowStatus};
+
+use super::definition::{CallStep, Definition, Kind};
+use super::event::{CallResult, Command, Event, JobKey, Purpose};
+use super::machine::Machine;
+use super::race::needed_steps;
+use super::state::State;
+
+/// Applies an event.
+///
+/// # Errors
+/// The present state does not allow it. Then nothing has changed.
+pub(crate) fn apply(definition: &Definition, state: &mut State, event: Event, now: Timestamp) -> Result<Vec<Command>> {
+    let mut machine = Machine::new(definition, state, now);
+    machine.handle(event)?;
+    machine.advance();
+    Ok(machine.commands)
+}
+
+impl Machine<'_> {
+    fn handle(&mut self, event: Event) -> Result<()> {
+        match event {
+            Event::Started => {
+                self.state.status = WorkflowStatus::Running;
+                self.state.started_at = self.now;
+                self.commands
+                    .push(Command::SetDeadline(self.now + self.definition.timeout));
+            }
+            Event::CallEnded(job, result) => self.job_ended(job, result),
+            Event::CalledBack(job, result) => {
+                if !self.is_current(job) {
+                    return Err(Error::conflict("this step does not wait for a result"));
+                }
+                self.commands.push(Command::DeleteJob(job));
+                self.call_ended(job, result);
+            }
+            Event::OutcomeUnknown { job, since } => {
+                let state = &mut self.state.steps[job.step];
+                if state.run == job.run && (state.status == StepStatus::Running || state.is_undoing) {
+                    state.unclear_since.get_or_insert(since);
+                }
+            }
+            Event::AttemptsExhausted(job, error) => {
+                if self.is_current(job) {
+                    let state = &mut self.state.steps[job.step];
+                    (state.seeks_outcome, state.error) = (true, Some(error));
+                }
+            }
+            Event::Polled { job, error, warnings } => {
+                if self.is_current(job) {
+                    self.state.steps[job.step].error = error;
+                    for text in warnings {
+                        self.warn(job.step, text);
+                    }
+                }
+            }
+            Event::JobAbandoned { job, reason } => self.job_abandoned(job, &reason),
+            Event::Warned(_) => {}
+            Event::StepWarned(step, text) => self.warn(step, text),
+            Event::Withdrawn(job) => {
+                if self.is_current(job) {
+                    self.end_step(job.step, StepStatus::Cancelled);
+                }
+            }
+            Event::TimerFired(job) => self.timer_fired(job),
+            Event::Arrived(job, data) => {
+                if self.is_current(job) {
+                    self.commands.push(Command::DeleteJob(job));
+                    self.complete_if_expected(job.step, data);
+                }
+            }
+            Event::Decided { step, option, by, data } => self.decided(step, &option, &by, data)?,
+            Event::TimedOut => {
+                // Calls that have lost a `join: any` end by themselves, and must not undo the winner.
+                if self.state.status == WorkflowStatus::Running && self.has_needed_step_left() {
+                    self.begin_compensation(WorkflowStatus::Failed, "it took longer than its timeout");
+                }
+            }
+            Event::Cancelled(reason) => match self.state.status {
+                WorkflowStatus::Pending | WorkflowStatus::Running => {
+                    self.begin_compensation(WorkflowStatus::Cancelled, &reason)
+                }
+                status => return Err(Error::conflict(format!("it is {status} already"))),
+            },
+            Event::Retried(step) => self.retried(step)?,
+            Event::Skipped(step) => self.skipped(step)?,
+        }
+        Ok(())
+    }
+
+    /// Starts the steps that are ready, advances compensation, and ends the workflow when nothing is left.
+    fn advance(&mut self) {
+        while self.state.status == WorkflowStatus::Running {
+            let needed = needed_steps(self.definition, self.state);
+            if let Some(failed) = (0..needed.len()).find(|step| needed[*step] && self.has_failed(*step)) {
+                let error = self.state.steps[failed].error.clone().unwrap_or_default();
+                let reason = format!("step {:?} failed: {error}", self.definition.steps[failed].id);
+                self.begin_compensation(WorkflowStatus::Failed, &reason);
+                break;
+            }
+            self.cancel_losers(&needed);
+            if !self.start_next() {
+                if self.state.steps.iter().all(|step| step.status.has_ended()) {
+                    self.end(WorkflowStatus::Completed);
+                }
+                break;
+            }
+        }
+        if self.state.status == WorkflowStatus::Compensating {
+            self.undo_next();
+        }
+    }
+
+    /// Applies the end of a call, a poll or an undo.
+    fn job_ended(&mut self, job: JobKey, result: CallResult) {
+        match job.purpose {
+            Purpose::Undo(_) => self.undone(job, result),
+            _ => self.call_ended(job, result),
+        }
+    }
+
+    fn call_ended(&mut self, job: JobKey, result: CallResult) {
+        let Kind::Call(work) = &self.definition.steps[job.step].kind else {
+            return;
+        };
+        if !self.is_current(job) {
+            return;
+        }
+        match result {
+            CallResult::Done(result) => self.succeeded(job, work, result),
+            CallResult::Unusable(error) => {
+                self.complete(job.step, Json::Null);
+                self.state.steps[job.step].has_effect = work.until.is_none();
+                self.fail(job.step, &error);
+            }
+            CallResult::Unclear(error) if work.compensate.is_some() => {
+                let state = &mut self.state.steps[job.step];
+                (state.seeks_outcome, state.error) = (true, Some(error.clone()));
+                state.needs = Some(format!("nobody knows whether it was done: {error}"));
+            }
+            CallResult::Rejected(error) | CallResult::Failed(error) | CallResult::Unclear(error) => {
+                self.fail(job.step, &error)
+            }
+        }
+    }
+
+    fn succeeded(&mut self, job: JobKey, work: &CallStep, result: Json) {
+        if let Some(until) = &work.until {
+            let values = self.values().with("result", &result);
+            if let Err(error) = self.evaluate(job.step, "until", || until.condition.evaluate(&values)) {
+                return self.fail(job.step, &error.to_string());
+            }
+        }
+        self.complete_if_expected(job.step, result);
+        // An unexpected result still means that the call took effect, so it is undone like any other.
+        self.state.steps[job.step].has_effect = work.until.is_none();
+    }
+
+    /// Ends a step with its result. It fails if the result is not what `expect` asks for.
+    fn complete_if_expected(&mut self, step: usize, result: Json) {
+        let Some(expect) = &self.definition.steps[step].expect else {
+            return self.complete(step, result);
+        };
+        let values = self.values().with("result", &result);
+        self.complete(step, result);
+        if self.state.steps[step].status != StepStatus::Completed {
+            return;
+        }
+        match self.evaluate(step, "expect", || expect.evaluate(&values)) {
+            Ok(true) => {}
+            Ok(false) => self.fail(step, "its result is not the expected one"),
+            Err(error) => self.fail(step, &error.to_string()),
+        }
+    }
+
+    fn timer_fired(&mut self, job: JobKey) {
+        if !self.is_current(job) {
+            return;
+        }
+        match &self.definition.steps[job.step].kind {
+            Kind::Wait(_) => self.complete(job.step, Json::Null),
+            Kind::Event { .. } => {
+                self.commands.push(Command::DeleteJob(job));
+                self.fail(job.step, "the event did not come in time");
+            }
+            Kind::HumanTask { .. } => self.fail(job.step, "nobody decided in time"),
+            Kind::Call(_) => {}
+        }
+    }
+
+    fn decided(&mut self, step: usize, option: &str, by: &str, data: Json) -> Result<()> {
+        let Kind::HumanTask { options, .. } = &self.definition.steps[step].kind else {
+            return Err(Error::conflict("this step is not for a person"));
+        };
+        if !options.iter().any(|known| known == option) {
+            let issue = format!("{option:?}; expected {}", options.join(" or "));
+            return Err(Error::invalid("decision", issue));
+        }
+        let state = &self.state.steps[step];
+        if state.status != StepStatus::Running {
+            return Err(Error::conflict(format!("this step is {}", state.status)));
+        }
+        let (run, purpose) = (state.run, Purpose::Timer);
+        self.commands.push(Command::DeleteJob(JobKey { step, run, purpose }));
+        let result = Json::object([("decision", option.into()), ("by", by.into()), ("data", data)]);
+        if options.first().is_some_and(|first| first != option) {
+            self.complete(step, result);
+            self.fail(step, &format!("{by} decided: {option}"));
+        } else {
+            self.complete_if_expected(step, result);
+        }
+        Ok(())
+    }
+
+    /// Begins compensation: no more steps start. Calls that may have been sent must end before any undo.
+    fn begin_compensation(&mut self, ends_as: WorkflowStatus, reason: &str) {
+        self.state.status = WorkflowStatus::Compensating;
+        self.state.ends_as = Some(ends_as);
+        self.state.reason = Some(reason.to_owned());
+        for step in 0..self.state.steps.len() {
+            let (state, kind) = (&self.state.steps[step], &self.definition.steps[step].kind);
+            if state.status != StepStatus::Running || kind.is_wait() {
+                self.cancel(step);
+            } else if state.unclear_since.is_none() || kind.compensation().is_none() {
+                let (run, purpose) = (state.run, Purpose::Call);
+                self.commands.push(Command::Withdraw(JobKey { step, run, purpose }));
+            }
+        }
+    }
+
+    /// Stops the workflow because one of its jobs cannot run. A person decides before anything is undone.
+    fn job_abandoned(&mut self, job: Option<JobKey>, reason: &str) {
+        if let Some(job) = job {
+            self.end_dead_job(job, reason);
+        }
+        if matches!(self.state.status, WorkflowStatus::Pending | WorkflowStatus::Running) {
+            self.begin_compensation(WorkflowStatus::Failed, reason);
+        }
+        let is_undoing = self.state.steps.iter().any(|step| step.is_undoing);
+        if self.state.status != WorkflowStatus::Compensating || self.state.needs_decision() || is_undoing {
+            return;
+        }
+        let steps = self.state.steps.iter_mut().zip(&self.definition.steps);
+        let undoable = steps.filter(|(state, step)| state.has_effect && step.kind.compensation().is_some());
+        if let Some((last, _)) = undoable.max_by_key(|(state, _)| state.order) {
+            last.needs = Some(format!("it has not been undone: {reason}"));
+        }
+    }
+
+    /// Ends the step of a dead job. The job of a call whose outcome matters is kept, so that a person can repeat it.
+    fn end_dead_job(&mut self, job: JobKey, reason: &str) {
+        let is_current = self.is_current(job);
+        let has_undo = self.definition.steps[job.step].kind.compensation().is_some();
+        let state = &mut self.state.steps[job.step];
+        let is_kept = match job.purpose {
+            Purpose::Undo(_) => state.run == job.run && state.is_undoing,
+            Purpose::Call => is_current && has_undo,
+            Purpose::Poll | Purpose::Timer => false,
+        };
+        if is_kept {
+            state.unclear_since.get_or_insert(self.now);
+            return self.job_ended(job, CallResult::Unclear(reason.to_owned()));
+        }
+        self.commands.push(Command::DeleteJob(job));
+        if is_current {
+            self.fail(job.step, reason);
+        }
+    }
+}

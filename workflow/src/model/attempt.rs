@@ -1,0 +1,293 @@
+//! Decides after each attempt of a call whether to retry it or end it.
+//!
+//! A call that may have taken effect is retried under the same key until the service gives a clear answer. Otherwise an undo could
+//! arrive before the effect and find nothing, and the effect would remain.
+
+use std::time::Duration;
+
+use clock::Timestamp;
+use expr::Json;
+use workflow_api::WorkflowStatus;
+
+use super::definition::{Definition, Kind, Until};
+use super::evaluate::warning_text;
+use super::event::{CallPlan, CallResult, Event, Purpose};
+use super::race::needed_steps;
+use super::state::State;
+
+/// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
+pub(crate) const KEY_LIFETIME: Duration = Duration::from_hours(24);
+/// Pauses between attempts: the first, the longest, and the longest while a call is retried only to learn its outcome.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+const OUTCOME_PAUSE_MAX: Duration = Duration::from_mins(5);
+
+/// The result of one attempt.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum AttemptResult {
+    Done(Json),
+    /// It was done, but the result cannot be used.
+    Unusable(String),
+    /// The service has begun, and will call back.
+    Accepted,
+    /// The service rejects the call permanently.
+    Rejected(String),
+    /// A rejection that may come from an intermediary and not from the service, such as a proxy during a deployment.
+    MaybeRejected(String),
+    /// The service reports a conflict, possibly with an earlier attempt that is still running.
+    Conflict(String),
+    /// The attempt did nothing.
+    Failed(String),
+    /// The attempt may have taken effect.
+    Unclear(String),
+    /// The service cannot be used now.
+    Unavailable {
+        error: String,
+        retry_after: Option<Duration>,
+        may_have_acted: bool,
+    },
+    /// No attempt was made, because the job or its idempotency key has expired.
+    Expired,
+}
+
+impl AttemptResult {
+    /// No request was sent, because the service cannot be reached.
+    pub(crate) fn unavailable(error: impl std::fmt::Display) -> Self {
+        Self::Unavailable {
+            error: error.to_string(),
+            retry_after: None,
+            may_have_acted: false,
+        }
+    }
+}
+
+/// Earlier attempts of the same call.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct History {
+    /// Attempts that failed
+    pub(crate) failures: i64,
+    /// All attempts
+    pub(crate) runs: i64,
+    /// The start of an attempt that a crash or shutdown interrupted.
+    pub(crate) interrupted_at: Option<Timestamp>,
+}
+
+/// What becomes of a call's job.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum NextAttempt {
+    /// The call has ended.
+    None,
+    /// Run it again at this time. Nothing has failed.
+    At(Timestamp),
+    /// Retry it when its service is available.
+    WhenAvailable {
+        error: String,
+        retry_after: Option<Duration>,
+    },
+    /// The attempt has failed. Retry it after a pause.
+    After { error: String, pause: Duration },
+    /// Keep the job until a person retries it.
+    Manual { error: String },
+}
+
+/// The decision after an attempt.
+#[derive(Debug)]
+pub(crate) struct Decision {
+    /// The events to apply to the workflow.
+    pub(crate) events: Vec<Event>,
+    pub(crate) next: NextAttempt,
+    /// The job's new expiry time, if it changes.
+    pub(crate) expires_at: Option<Timestamp>,
+}
+
+impl Decision {
+    fn end(plan: &CallPlan, result: CallResult) -> Self {
+        Self {
+            events: vec![Event::CallEnded(plan.job, result)],
+            next: NextAttempt::None,
+            expires_at: None,
+        }
+    }
+}
+
+/// Decides what follows from an attempt.
+pub(crate) fn decide(
+    definition: &Definition,
+    state: &State,
+    plan: &CallPlan,
+    history: History,
+    attempt: &AttemptResult,
+    now: Timestamp,
+) -> Decision {
+    let (purpose, step) = (plan.job.purpose, &state.steps[plan.job.step]);
+    let kind = &definition.steps[plan.job.step].kind;
+    if let Kind::Call(work) = kind
+        && let Some(until) = work.until.as_ref().filter(|_| purpose == Purpose::Poll)
+    {
+        return decide_poll(definition, state, plan, until, attempt, now);
+    }
+    let has_undo = kind.compensation().is_some() && purpose == Purpose::Call;
+    let may_have_acted = matches!(
+        attempt,
+        AttemptResult::Unclear(_)
+            | AttemptResult::Accepted
+            | AttemptResult::Unavailable {
+                may_have_acted: true,
+                ..
+            }
+    );
+    let unclear_since = step
+        .unclear_since
+        .or(history.interrupted_at)
+        .or(may_have_acted.then_some(now));
+    let error = match attempt {
+        AttemptResult::Done(result) => return Decision::end(plan, CallResult::Done(result.clone())),
+        AttemptResult::Unusable(error) => return Decision::end(plan, CallResult::Unusable(error.clone())),
+        AttemptResult::Rejected(error) => return Decision::end(plan, CallResult::Rejected(error.clone())),
+        AttemptResult::MaybeRejected(error) | AttemptResult::Conflict(error) if unclear_since.is_none() => {
+            return Decision::end(plan, CallResult::Rejected(error.clone()));
+        }
+        AttemptResult::Expired if unclear_since.is_some() => "there was no clear answer in time",
+        AttemptResult::Expired => "the service was away for too long",
+        AttemptResult::Accepted => "the service did not call back",
+        AttemptResult::MaybeRejected(error)
+        | AttemptResult::Conflict(error)
+        | AttemptResult::Failed(error)
+        | AttemptResult::Unclear(error)
+        | AttemptResult::Unavailable { error, .. } => error,
+    };
+    let is_exhausted = match attempt {
+        AttemptResult::Expired => true,
+        // The workflow does not wait for a service that only a losing branch calls.
+        AttemptResult::Unavailable { .. } | AttemptResult::Conflict(_) if purpose == Purpose::Call => {
+            history.runs >= i64::from(plan.attempts) && !needed_steps(definition, state)[plan.job.step]
+        }
+        AttemptResult::Unavailable { .. } => false,
+        // The service may still call back after the last attempt.
+        AttemptResult::Accepted => history.runs > i64::from(plan.attempts),
+        _ => history.failures + 1 >= i64::from(plan.attempts),
+    };
+    let is_unwanted = purpose == Purpose::Call && state.status != WorkflowStatus::Running;
+    let (mut events, mut expires_at) = (Vec::new(), None);
+    if let Some(since) = unclear_since.filter(|_| step.unclear_since.is_none()) {
+        events.push(Event::OutcomeUnknown { job: plan.job, since });
+        expires_at = Some(since + KEY_LIFETIME);
+    }
+    match unclear_since {
+        None if is_exhausted || is_unwanted => return Decision::end(plan, CallResult::Failed(error.to_owned())),
+        // Without an undo, the call's outcome does not matter. After expiry, it cannot be learned.
+        Some(_) if (is_exhausted || is_unwanted) && (!has_undo || *attempt == AttemptResult::Expired) => {
+            events.push(Event::CallEnded(plan.job, CallResult::Unclear(error.to_owned())));
+            // Keep the job, because a person may retry it.
+            let is_kept = has_undo || matches!(purpose, Purpose::Undo(_));
+            let error = error.to_owned();
+            return Decision {
+                events,
+                next: if is_kept {
+                    NextAttempt::Manual { error }
+                } else {
+                    NextAttempt::None
+                },
+                expires_at: None,
+            };
+        }
+        _ => {}
+    }
+    if is_exhausted && !step.seeks_outcome {
+        events.push(Event::AttemptsExhausted(plan.job, error.to_owned()));
+    }
+    let next = match attempt {
+        AttemptResult::Accepted => {
+            // A callback may take longer than keys are remembered. Then the call is not repeated.
+            let callback_due = now + Duration::from_millis(plan.request.timeout_ms);
+            expires_at = expires_at.map(|at| at.max(callback_due));
+            NextAttempt::At(callback_due)
+        }
+        AttemptResult::Unavailable { retry_after, .. } => NextAttempt::WhenAvailable {
+            error: error.to_owned(),
+            retry_after: *retry_after,
+        },
+        // This does not count as a failure.
+        AttemptResult::Conflict(_) if purpose == Purpose::Call => {
+            NextAttempt::At(now + pause(history.runs, false, true))
+        }
+        _ => NextAttempt::After {
+            error: error.to_owned(),
+            pause: pause(
+                history.failures,
+                plan.has_fixed_pause,
+                step.seeks_outcome || is_exhausted,
+            ),
+        },
+    };
+    Decision {
+        events,
+        next,
+        expires_at,
+    }
+}
+
+/// Decides what follows from a poll. Polls have no side effects, so every failure counts as "not yet".
+fn decide_poll(
+    definition: &Definition,
+    state: &State,
+    plan: &CallPlan,
+    until: &Until,
+    attempt: &AttemptResult,
+    now: Timestamp,
+) -> Decision {
+    let (job, step) = (plan.job, &state.steps[plan.job.step]);
+    let after_failure = NextAttempt::At(now + until.every.max(PAUSE_MIN));
+    let mut warnings = Vec::new();
+    let (next, error) = match attempt {
+        AttemptResult::Done(result) => {
+            let evaluated = until
+                .condition
+                .evaluate(&state.values(definition).with("result", result));
+            if evaluated.result != Ok(false) {
+                return Decision::end(plan, CallResult::Done(result.clone()));
+            }
+            let texts = evaluated.warnings.iter().map(|warning| warning_text("until", warning));
+            warnings.extend(texts.filter(|text| step.takes_warning(text)));
+            (NextAttempt::At(now + until.every), None)
+        }
+        AttemptResult::Unusable(error) => return Decision::end(plan, CallResult::Unusable(error.clone())),
+        AttemptResult::Expired => {
+            let last = step
+                .error
+                .as_ref()
+                .map(|error| format!("; the last poll failed: {error}"));
+            let error = format!("until did not hold in time{}", last.unwrap_or_default());
+            return Decision::end(plan, CallResult::Failed(error));
+        }
+        AttemptResult::Unavailable { error, retry_after, .. } => {
+            let next = NextAttempt::WhenAvailable {
+                error: error.clone(),
+                retry_after: *retry_after,
+            };
+            (next, Some(error.clone()))
+        }
+        AttemptResult::Accepted => (after_failure, None),
+        AttemptResult::Rejected(error)
+        | AttemptResult::MaybeRejected(error)
+        | AttemptResult::Conflict(error)
+        | AttemptResult::Failed(error)
+        | AttemptResult::Unclear(error) => (after_failure, Some(error.clone())),
+    };
+    let has_changed = error != step.error || !warnings.is_empty();
+    Decision {
+        events: Vec::from_iter(has_changed.then_some(Event::Polled { job, error, warnings })),
+        next,
+        expires_at: None,
+    }
+}
+
+/// The pause after so many failures.
+fn pause(failures: i64, is_fixed: bool, seeks_outcome: bool) -> Duration {
+    let most = if seeks_outcome { OUTCOME_PAUSE_MAX } else { PAUSE_MAX };
+    if is_fixed && !seeks_outcome {
+        return PAUSE_MIN;
+    }
+    let doubled = 1_u32 << failures.clamp(0, 16);
+    PAUSE_MIN.saturating_mul(doubled).min(most)
+}

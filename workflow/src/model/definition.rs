@@ -1,0 +1,182 @@
+//! Workflow documents in their parsed and checked form.
+
+use std::time::Duration;
+
+use clock::Timestamp;
+use expr::{Condition, Template};
+use workflow_api::document::Role;
+use workflow_api::{DefinitionId, ServiceName, StepId};
+
+/// A workflow.
+#[derive(Debug)]
+pub(crate) struct Definition {
+    pub(crate) id: DefinitionId,
+    pub(crate) version: String,
+    /// The workflow fails after running for this long.
+    pub(crate) timeout: Duration,
+    pub(crate) steps: Vec<Step>,
+    /// The indexes of all steps, each after those that it depends on.
+    pub(crate) sorted: Vec<usize>,
+    pub(crate) trigger: Option<Trigger>,
+    /// Probable mistakes in the document.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Where a document comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// A request to store it as a definition.
+    Definition,
+    /// A request to run it once.
+    Inline,
+    /// The database. It was accepted once, so it loads whatever is wrong with it.
+    Stored,
+}
+
+/// The event that starts a workflow, which becomes its input.
+#[derive(Debug)]
+pub(crate) struct Trigger {
+    pub(crate) event: String,
+    pub(crate) condition: Option<Condition>,
+}
+
+/// A step.
+#[derive(Debug)]
+pub(crate) struct Step {
+    pub(crate) id: StepId,
+    /// The indexes of the steps that it depends on.
+    pub(crate) depends_on: Vec<usize>,
+    /// Whether the step starts after its first dependency completes, and does not wait for all.
+    pub(crate) joins_any: bool,
+    pub(crate) condition: Option<Condition>,
+    pub(crate) kind: Kind,
+    /// The step fails if this does not hold for its result.
+    pub(crate) expect: Option<Condition>,
+    /// Whether the workflow continues if this step fails.
+    pub(crate) may_fail: bool,
+}
+
+/// What a step does.
+#[derive(Debug)]
+pub(crate) enum Kind {
+    Call(Box<CallStep>),
+    /// Waits for a time.
+    Wait(Time),
+    /// Waits for an event with this name and key.
+    Event {
+        name: Template,
+        key: Option<Template>,
+        timeout: Duration,
+    },
+    /// Waits for a person. Any option but the first one means that the step fails.
+    HumanTask {
+        role: Role,
+        options: Vec<String>,
+        timeout: Duration,
+    },
+}
+
+#[derive(Debug)]
+pub(crate) enum Time {
+    After(Duration),
+    /// RFC 3339
+    At {
+        at: Template,
+        /// The time, if `at` has no placeholder.
+        fixed: Option<Timestamp>,
+    },
+}
+
+/// A call, and how its response is handled.
+#[derive(Debug)]
+pub(crate) struct CallStep {
+    pub(crate) call: Call,
+    pub(crate) until: Option<Until>,
+    pub(crate) compensate: Option<Compensation>,
+}
+
+/// How to call a service.
+#[derive(Debug)]
+pub(crate) struct Call {
+    pub(crate) service: ServiceName,
+    pub(crate) method: String,
+    pub(crate) path: Template,
+    pub(crate) parameters: Option<Template>,
+    /// The timeout of one attempt.
+    pub(crate) timeout: Duration,
+    pub(crate) attempts: u32,
+    /// Whether retries use a fixed pause instead of exponential backoff.
+    pub(crate) has_fixed_pause: bool,
+    /// Whether the service may answer 202 and report the result later by callback.
+    pub(crate) calls_back: bool,
+}
+
+/// Polling: the call is repeated until the condition holds.
+#[derive(Debug)]
+pub(crate) struct Until {
+    pub(crate) condition: Condition,
+    pub(crate) every: Duration,
+    pub(crate) within: Duration,
+}
+
+/// How a step is undone.
+#[derive(Debug)]
+pub(crate) struct Compensation {
+    pub(crate) call: Call,
+    /// If it does not hold, there is nothing to undo.
+    pub(crate) condition: Option<Condition>,
+}
+
+impl Kind {
+    /// Whether the step only waits: for a time, an event, a person or a polled condition.
+    pub(crate) fn is_wait(&self) -> bool {
+        !matches!(self, Self::Call(work) if work.until.is_none())
+    }
+
+    /// The call that undoes the step's effect.
+    pub(crate) fn compensation(&self) -> Option<&Compensation> {
+        match self {
+            Self::Call(work) => work.compensate.as_ref(),
+            _ => None,
+        }
+    }
+}
+
+impl Definition {
+    /// Warnings about the fixed times that a workflow cannot wait for if it starts at `now`.
+    pub(crate) fn time_warnings(&self, now: Timestamp) -> impl Iterator<Item = String> {
+        self.steps.iter().enumerate().filter_map(move |(number, step)| {
+            let Kind::Wait(Time::At { fixed: Some(at), .. }) = &step.kind else {
+                return None;
+            };
+            let issue = if *at < now {
+                "is in the past, so the step does not wait".to_owned()
+            } else if at.since(now) > self.timeout {
+                let sec = self.timeout.as_millis() as f64 / 1e3;
+                format!("is beyond the timeout of the whole workflow, which fails after {sec} s")
+            } else {
+                return None;
+            };
+            Some(format!("steps[{number}].at {issue} (step {:?})", step.id))
+        })
+    }
+
+    /// The index of the step with this id.
+    pub(crate) fn step(&self, id: &str) -> Option<usize> {
+        self.steps.iter().position(|step| step.id.as_str() == id)
+    }
+
+    /// The services that it calls.
+    pub(crate) fn services(&self) -> impl Iterator<Item = &ServiceName> {
+        self.steps
+            .iter()
+            .flat_map(|step| match &step.kind {
+                Kind::Call(work) => {
+                    let undo = work.compensate.as_ref().map(|undo| &undo.call.service);
+                    [Some(&work.call.service), undo]
+                }
+                _ => [None, None],
+            })
+            .flatten()
+    }
+}

@@ -1,0 +1,172 @@
+//! The inputs (events) and outputs (commands) of the workflow state machine.
+
+use std::ops::Not;
+
+use clock::Timestamp;
+use expr::Json;
+use serde::{Deserialize, Serialize};
+use workflow_api::{ServiceName, WorkflowId};
+
+use super::definition::Definition;
+
+/// Something that happened to a workflow.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Event {
+    Started,
+    /// A call has ended.
+    CallEnded(JobKey, CallResult),
+    /// The service has reported the result of a call that it accepted earlier.
+    CalledBack(JobKey, CallResult),
+    /// An attempt may have taken effect although there was no clear answer.
+    OutcomeUnknown {
+        job: JobKey,
+        since: Timestamp,
+    },
+    /// The attempts of a call are exhausted, and one of them may have taken effect. The call is repeated only to learn that.
+    AttemptsExhausted(JobKey, String),
+    /// A poll has not met its condition. It is reported only if its error or warnings have changed.
+    Polled {
+        job: JobKey,
+        error: Option<String>,
+        warnings: Vec<String>,
+    },
+    /// The queue has abandoned a job, which crashed the process or could not be recorded. `None` is the deadline's job.
+    /// No expression is evaluated for this event, because one may have been the cause.
+    JobAbandoned {
+        job: Option<JobKey>,
+        reason: String,
+    },
+    /// A warning about the whole workflow, for its log.
+    Warned(String),
+    /// A warning about a step, for its status and the log.
+    StepWarned(usize, String),
+    /// A call was withdrawn before it was made.
+    Withdrawn(JobKey),
+    /// A step's timer has fired: a wait is over, or the wait for an event or a person has timed out.
+    TimerFired(JobKey),
+    /// The external event that a step waits for has arrived.
+    Arrived(JobKey, Json),
+    /// A person has decided.
+    Decided {
+        step: usize,
+        option: String,
+        by: String,
+        data: Json,
+    },
+    /// The workflow has taken too long.
+    TimedOut,
+    Cancelled(String),
+    /// A person retries the workflow, or one step.
+    Retried(Option<usize>),
+    /// A person skips a step that needs a decision.
+    Skipped(usize),
+}
+
+/// Identifies a job within a workflow: its step, run and purpose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct JobKey {
+    pub(crate) step: usize,
+    pub(crate) run: u32,
+    pub(crate) purpose: Purpose,
+}
+
+impl JobKey {
+    /// The id of the job. For a call it is also the idempotency key that the service gets; each poll appends its number.
+    pub(crate) fn id(self, workflow: &WorkflowId, definition: &Definition) -> String {
+        let step = format!("{workflow}.{}.{}", definition.steps[self.step].id, self.run);
+        match self.purpose {
+            Purpose::Call => step,
+            Purpose::Poll => format!("{step}.q"),
+            Purpose::Undo(0) => format!("{step}.undo"),
+            Purpose::Undo(rejected) => format!("{step}.undo{}", rejected + 1),
+            Purpose::Timer => format!("{step}.wake"),
+        }
+    }
+}
+
+/// What a job is for. The serialized names are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Purpose {
+    #[serde(rename = "Work")]
+    Call,
+    /// A poll: the call is repeated until its answer meets the condition.
+    #[serde(rename = "Question")]
+    Poll,
+    /// A compensating call, with the number of earlier undos that were rejected or failed.
+    Undo(u32),
+    #[serde(rename = "Wake")]
+    Timer,
+}
+
+/// How a call has ended.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum CallResult {
+    Done(Json),
+    /// The service rejected the call permanently and did nothing.
+    Rejected(String),
+    /// No attempt has done anything.
+    Failed(String),
+    /// An attempt may have taken effect, and nobody will find out.
+    Unclear(String),
+    /// It was done, but the result cannot be used.
+    Unusable(String),
+}
+
+/// What the engine has to do.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Command {
+    Call(CallPlan),
+    /// Retry a call whose outcome was unclear.
+    Repeat(JobKey),
+    /// Cancel a call if it has certainly not been sent. Then [`Event::Withdrawn`] follows.
+    Withdraw(JobKey),
+    /// Produce [`Event::TimerFired`] at this time.
+    SetTimer(JobKey, Timestamp),
+    /// Wait for an external event that arrives, or has arrived, after `since`.
+    Await {
+        job: JobKey,
+        name: String,
+        key: Option<String>,
+        since: Timestamp,
+    },
+    /// Delete the job and its wait for an event, if any.
+    DeleteJob(JobKey),
+    /// Write a warning about a step to the log.
+    Warn {
+        step: usize,
+        text: String,
+    },
+    /// Set the workflow's deadline.
+    SetDeadline(Timestamp),
+    /// Remove the deadline, because the workflow has ended.
+    ClearDeadline,
+}
+
+/// A call to make.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CallPlan {
+    pub(crate) job: JobKey,
+    pub(crate) request: Request,
+    /// Attempts that may fail
+    pub(crate) attempts: u32,
+    /// The pause between attempts is always the same.
+    pub(crate) has_fixed_pause: bool,
+    /// No attempt is made after this time.
+    #[serde(with = "clock::millis")]
+    pub(crate) expires_at: Timestamp,
+}
+
+/// A request to a service. It is built once, so that repetitions are identical.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) service: ServiceName,
+    pub(crate) method: String,
+    pub(crate) path: String,
+    /// The body; for `GET` the query.
+    pub(crate) parameters: Option<Json>,
+    /// The timeout of one attempt.
+    pub(crate) timeout_ms: u64,
+    /// Whether the service may answer 202 and report the result later by callback.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) calls_back: bool,
+}

@@ -1,0 +1,69 @@
+//! How events appear in the log of a workflow.
+
+use workflow_api::workflows::LogEvent;
+
+use super::event::{CallResult, Event, Purpose};
+
+/// Longest details of a line, in characters.
+const DETAILS_MAX: usize = 1_000;
+
+/// One line of the log.
+#[derive(Debug)]
+pub(crate) struct Line {
+    pub(crate) event: LogEvent,
+    pub(crate) step: Option<usize>,
+    pub(crate) details: Option<String>,
+}
+
+impl Line {
+    /// Shortens the details, and replaces NUL, which a service may send and PostgreSQL does not store.
+    pub(crate) fn new(event: LogEvent, step: Option<usize>, details: Option<&str>) -> Self {
+        let storable = |letter| {
+            if letter == '\0' {
+                char::REPLACEMENT_CHARACTER
+            } else {
+                letter
+            }
+        };
+        let details = details.map(|text| text.chars().take(DETAILS_MAX).map(storable).collect());
+        Self { event, step, details }
+    }
+
+    /// The line for an event. Polls have none, because they would fill the log, and a step's warning has its own.
+    pub(crate) fn about(event: &Event) -> Option<Self> {
+        Some(match event {
+            Event::Polled { .. } | Event::StepWarned(..) => return None,
+            Event::Warned(text) => Self::new(LogEvent::Warning, None, Some(text)),
+            Event::JobAbandoned { job, reason } => Self::new(LogEvent::GivenUp, job.map(|job| job.step), Some(reason)),
+            Event::Started => Self::new(LogEvent::Begun, None, None),
+            Event::CallEnded(job, result) | Event::CalledBack(job, result) => {
+                let error = match result {
+                    CallResult::Done(_) => None,
+                    CallResult::Rejected(error)
+                    | CallResult::Failed(error)
+                    | CallResult::Unclear(error)
+                    | CallResult::Unusable(error) => Some(error.as_str()),
+                };
+                let event = match (job.purpose, error) {
+                    (Purpose::Undo(_), None) => LogEvent::Undone,
+                    (Purpose::Undo(_), Some(_)) => LogEvent::NotUndone,
+                    (_, None) => LogEvent::Done,
+                    (_, Some(_)) => LogEvent::NotDone,
+                };
+                Self::new(event, Some(job.step), error)
+            }
+            Event::OutcomeUnknown { job, .. } => Self::new(LogEvent::NoClearAnswer, Some(job.step), None),
+            Event::AttemptsExhausted(job, error) => Self::new(LogEvent::AttemptsUsedUp, Some(job.step), Some(error)),
+            Event::Withdrawn(job) => Self::new(LogEvent::Withdrawn, Some(job.step), None),
+            Event::TimerFired(job) => Self::new(LogEvent::TimeCame, Some(job.step), None),
+            Event::Arrived(job, _) => Self::new(LogEvent::EventArrived, Some(job.step), None),
+            Event::Decided { step, option, by, .. } => {
+                Self::new(LogEvent::Decided, Some(*step), Some(&format!("{by}: {option}")))
+            }
+            Event::TimedOut => Self::new(LogEvent::TimedOut, None, None),
+            Event::Cancelled(reason) => Self::new(LogEvent::Cancelled, None, Some(reason)),
+            Event::Retried(step) => Self::new(LogEvent::Retried, *step, None),
+            Event::Skipped(step) => Self::new(LogEvent::Skipped, Some(*step), None),
+        })
+    }
+}

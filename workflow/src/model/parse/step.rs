@@ -1,0 +1,255 @@
+//! Reads one step.
+
+use std::time::Duration;
+
+use api_common::checks::{date, is_line};
+use error::Result;
+use expr::Json;
+use workflow_api::document::{
+    ATTEMPTS_DEFAULT, ATTEMPTS_MAX, Backoff, Compensate, Join, OPTION_MAX, OPTIONS_MAX, OnFailure, Retry, Role,
+    StepType,
+};
+
+use super::expressions::{Expressions, Moment};
+use super::fields::{Fields, quoted};
+use super::names::check_part;
+use super::outline::{Outline, TIMEOUT_DEFAULT};
+use super::{action, events};
+use crate::model::definition::{Call, CallStep, Compensation, Kind, Source, Step, Time, Until};
+
+/// The default timeout of one attempt.
+const ATTEMPT_TIMEOUT_DEFAULT: Duration = Duration::from_mins(1);
+/// The interval between two polls: the shortest and the default.
+const EVERY_MIN: Duration = Duration::from_millis(100);
+const EVERY_DEFAULT: Duration = Duration::from_secs(5);
+/// How long a step polls by default.
+const WITHIN_DEFAULT: Duration = Duration::from_hours(24);
+
+/// A step while it is read.
+struct StepParser<'a> {
+    fields: &'a Fields<'a>,
+    outline: &'a Outline<'a>,
+    number: usize,
+}
+
+pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -> Result<Step> {
+    let parser = StepParser {
+        fields,
+        outline,
+        number,
+    };
+    let (step_type, depends_on) = (outline.types[number], outline.depends_on[number].clone());
+    let kind = match step_type {
+        StepType::ServiceCall => Kind::Call(Box::new(parser.call_step()?)),
+        StepType::Wait => Kind::Wait(parser.time()?),
+        StepType::EventWait => parser.event()?,
+        StepType::HumanTask => parser.human_task()?,
+    };
+    let joins_any = fields.choice("join", Join::ALL, Join::name)? == Join::Any;
+    if joins_any && depends_on.len() < 2 {
+        fields.warn("join", "has no effect with fewer than two steps in depends_on");
+    }
+    Ok(Step {
+        id: outline.ids[number].into(),
+        depends_on,
+        joins_any,
+        condition: parser.expressions(fields, Moment::Start).condition("condition")?,
+        kind,
+        expect: match step_type {
+            StepType::Wait => None,
+            _ => parser.expressions(fields, Moment::Result).condition("expect")?,
+        },
+        may_fail: fields.choice("on_failure", OnFailure::ALL, OnFailure::name)? == OnFailure::Continue,
+    })
+}
+
+impl<'a> StepParser<'a> {
+    fn expressions<'b>(&'b self, fields: &'b Fields<'b>, moment: Moment) -> Expressions<'b>
+    where
+        'a: 'b,
+    {
+        Expressions {
+            fields,
+            outline: self.outline,
+            step: self.number,
+            moment,
+        }
+    }
+
+    /// Reads how long the step may take.
+    fn duration(&self, field: &str) -> Result<Option<Duration>> {
+        let duration = self.fields.duration(field)?;
+        if duration.is_some_and(|duration| duration > self.outline.timeout) {
+            let sec = self.outline.timeout.as_millis() as f64 / 1e3;
+            let issue = format!("is longer than the timeout of the whole workflow, which fails after {sec} s");
+            self.fields.warn(field, issue);
+        }
+        Ok(duration)
+    }
+
+    fn time(&self) -> Result<Time> {
+        let at = self.expressions(self.fields, Moment::Start).text("at")?;
+        let written = self.fields.get("at");
+        let fixed = written.and_then(Json::as_str).and_then(|at| date("at", at).ok());
+        match written.filter(|_| self.fields.source() != Source::Stored) {
+            Some(Json::String(at)) if at.contains("${") => {}
+            Some(Json::String(at)) => _ = date("at", at).map_err(|error| self.fields.locate(error))?,
+            Some(other) => {
+                return Err(self
+                    .fields
+                    .unexpected("at", other, "a time such as 2026-12-01T09:30:00Z"));
+            }
+            None => {}
+        }
+        match (self.duration("for")?, at) {
+            (Some(duration), None) => Ok(Time::After(duration)),
+            (None, Some(at)) => Ok(Time::At { at, fixed }),
+            _ => Err(self.fields.invalid(
+                "for",
+                "expected either for, such as 5m, or at, such as 2026-12-01T09:30:00Z",
+            )),
+        }
+    }
+
+    fn event(&self) -> Result<Kind> {
+        let expressions = self.expressions(self.fields, Moment::Start);
+        let name = expressions.text("event")?;
+        let name = name.ok_or_else(|| self.fields.missing("event", "the name of an event"))?;
+        events::check_wait(self.fields)?;
+        Ok(Kind::Event {
+            name,
+            key: expressions.text("key")?,
+            timeout: self.duration("timeout")?.unwrap_or(TIMEOUT_DEFAULT),
+        })
+    }
+
+    fn human_task(&self) -> Result<Kind> {
+        let expected = format!("1 to {OPTIONS_MAX} short texts");
+        let options = self.fields.strings("options", &expected)?;
+        let options = options.unwrap_or_else(|| vec!["approve", "reject"]);
+        if !(1..=OPTIONS_MAX).contains(&options.len()) || !options.iter().all(|option| is_line(option, OPTION_MAX)) {
+            return Err(self.fields.invalid("options", format!("expected {expected}")));
+        }
+        if let Some(option) = options.iter().find(|option| option.contains("${")) {
+            let issue = format!(
+                "has {}, which is not filled in: options are fixed texts",
+                quoted(option)
+            );
+            self.fields.warn("options", issue);
+        }
+        if options[1..].contains(&"approve") {
+            let issue = format!("begins with {:?}, so \"approve\" fails the step", options[0]);
+            self.fields.warn("options", issue);
+        }
+        Ok(Kind::HumanTask {
+            role: self.fields.choice("role", Role::ALL, Role::name)?,
+            options: options.into_iter().map(str::to_owned).collect(),
+            timeout: self.duration("timeout")?.unwrap_or(TIMEOUT_DEFAULT),
+        })
+    }
+
+    fn call_step(&self) -> Result<CallStep> {
+        let fields = self.fields;
+        let service = fields.required("service", "the name of a service")?;
+        let mut call = self.call(fields, service, Moment::Start)?;
+        let until = self.until(&call)?;
+        let calls_back = fields.typed("callback", "true or false", Json::as_bool)?;
+        call.calls_back = calls_back == Some(true) && until.is_none();
+        let compensate = match fields.object("compensate")? {
+            Some(_) if until.is_some() => {
+                let issue = "has no effect beside until, because a poll is never undone; give it to the step that has the effect";
+                fields.reject("compensate", issue)?;
+                None
+            }
+            Some(undo) => {
+                check_part::<Compensate>(&undo)?;
+                Some(Compensation {
+                    call: self.call(&undo, undo.string("service")?.unwrap_or(service), Moment::Undo)?,
+                    condition: self.expressions(&undo, Moment::Undo).condition("condition")?,
+                })
+            }
+            None => None,
+        };
+        Ok(CallStep {
+            call,
+            until,
+            compensate,
+        })
+    }
+
+    fn until(&self, call: &Call) -> Result<Option<Until>> {
+        let fields = self.fields;
+        let warn_of = |names: [&str; 2], issue: &str| {
+            for name in names.into_iter().filter(|name| fields.is_set(name)) {
+                fields.warn(name, issue);
+            }
+        };
+        let Some(condition) = self.expressions(fields, Moment::Result).condition("until")? else {
+            warn_of(["every", "within"], "has no effect without until");
+            return Ok(None);
+        };
+        warn_of(
+            ["retry", "callback"],
+            "has no effect beside until, which repeats the call until it holds",
+        );
+        if call.method != "GET" {
+            let issue = format!(
+                "repeats this {} under a new key each time; it must have no effect",
+                call.method
+            );
+            fields.warn("until", issue);
+        }
+        let every = fields.duration("every")?.unwrap_or(EVERY_DEFAULT);
+        let within = self.duration("within")?.unwrap_or(WITHIN_DEFAULT);
+        if every < EVERY_MIN {
+            fields.warn("every", format!("is raised to the shortest pause, {EVERY_MIN:?}"));
+        }
+        if every >= within {
+            fields.warn("every", "is not shorter than within, so the call is made only once");
+        }
+        Ok(Some(Until {
+            condition,
+            every: every.max(EVERY_MIN),
+            within,
+        }))
+    }
+
+    /// Reads the call in `fields`, which are the step's own or those of its `compensate`.
+    fn call(&self, fields: &Fields<'_>, service: &str, moment: Moment) -> Result<Call> {
+        let service = fields.name("service", service)?;
+        let (method, path) = action::parse(fields)?;
+        let expressions = self.expressions(fields, moment);
+        let parameters = fields.get("parameters");
+        let may_be_object = |json: &Json| json.is_object() || json.as_str().is_some_and(|text| text.starts_with("${"));
+        if method == "GET" && !parameters.is_none_or(may_be_object) {
+            fields.reject("parameters", "is not sent; the query of a GET must be an object")?;
+        }
+        let (attempts, has_fixed_pause) = self.retry()?;
+        Ok(Call {
+            service: service.into(),
+            method: method.to_owned(),
+            path: expressions.template("action", &path.into())?,
+            parameters: parameters
+                .map(|json| expressions.template("parameters", json))
+                .transpose()?,
+            timeout: self.duration("timeout")?.unwrap_or(ATTEMPT_TIMEOUT_DEFAULT),
+            attempts,
+            has_fixed_pause,
+            calls_back: false,
+        })
+    }
+
+    /// The attempts of a call, and whether the pause between them is fixed.
+    fn retry(&self) -> Result<(u32, bool)> {
+        let Some(retry) = self.fields.object("retry")? else {
+            return Ok((ATTEMPTS_DEFAULT, false));
+        };
+        check_part::<Retry>(&retry)?;
+        let attempts = retry.typed("max_attempts", &format!("a number from 1 to {ATTEMPTS_MAX}"), |json| {
+            let attempts = u32::try_from(json.as_u64()?).ok()?;
+            (1..=ATTEMPTS_MAX).contains(&attempts).then_some(attempts)
+        })?;
+        let is_fixed = retry.choice("backoff", Backoff::ALL, Backoff::name)? == Backoff::Fixed;
+        Ok((attempts.unwrap_or(ATTEMPTS_DEFAULT), is_fixed))
+    }
+}

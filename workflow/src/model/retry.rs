@@ -1,0 +1,119 @@
+//! What a person can do about a workflow that has failed or needs a decision: retry it, or skip a step.
+
+use clock::Timestamp;
+use error::{Error, Result};
+use workflow_api::{StepStatus, WorkflowStatus};
+
+use super::event::{Command, JobKey, Purpose};
+use super::machine::Machine;
+use super::state::StepState;
+
+impl Machine<'_> {
+    /// Repeats what needs a decision. If nothing does, runs a failed or cancelled workflow again.
+    pub(super) fn retried(&mut self, only: Option<usize>) -> Result<()> {
+        let needing = (0..self.state.steps.len()).filter(|step| self.state.steps[*step].needs.is_some());
+        let needing: Vec<usize> = needing.filter(|step| only.is_none_or(|only| only == *step)).collect();
+        if !needing.is_empty() {
+            for step in needing {
+                self.repeat(step);
+            }
+            return Ok(());
+        }
+        if !matches!(self.state.status, WorkflowStatus::Failed | WorkflowStatus::Cancelled) {
+            return Err(Error::conflict(format!(
+                "it is {}; only what has failed, was cancelled or needs a decision runs again",
+                self.state.status
+            )));
+        }
+        if let Some(step) = only
+            && matches!(
+                self.state.steps[step].status,
+                StepStatus::Completed | StepStatus::Skipped
+            )
+        {
+            return Err(Error::conflict("this step has not failed"));
+        }
+        self.restart();
+        Ok(())
+    }
+
+    /// Resets each step that has not completed, or that built on an effect that was undone.
+    fn restart(&mut self) {
+        let outdated = self.outdated_steps();
+        let since: Vec<Timestamp> = (0..outdated.len()).map(|step| self.state.events_since(step)).collect();
+        for (number, state) in self.state.steps.iter_mut().enumerate() {
+            if state.status != StepStatus::Completed || outdated[number] {
+                *state = StepState {
+                    run: state.run + u32::from(state.started_at.is_some()),
+                    // An earlier event may be about the effect that was undone.
+                    events_since: Some(if outdated[number] { self.now } else { since[number] }),
+                    ..StepState::default()
+                };
+            } else {
+                state.has_effect |= std::mem::take(&mut state.has_kept_effect);
+            }
+        }
+        (self.state.status, self.state.started_at, self.state.ended_at) = (WorkflowStatus::Running, self.now, None);
+        (self.state.ends_as, self.state.reason) = (None, None);
+        self.commands
+            .push(Command::SetDeadline(self.now + self.definition.timeout));
+    }
+
+    /// For each step, whether it was undone or depends on one that was. A `join: any` depends only on the branch that won it.
+    fn outdated_steps(&self) -> Vec<bool> {
+        let mut outdated = vec![false; self.state.steps.len()];
+        for &number in &self.definition.sorted {
+            let (step, state) = (&self.definition.steps[number], &self.state.steps[number]);
+            let is_lasting_winner = |parent: &usize| {
+                let winner = &self.state.steps[*parent];
+                let came_first = state.started_at.is_none() || winner.ended_at <= state.started_at;
+                winner.status == StepStatus::Completed && came_first && !outdated[*parent]
+            };
+            let has_winner = step.joins_any && step.depends_on.iter().any(is_lasting_winner);
+            let has_outdated_parent = step.depends_on.iter().any(|parent| outdated[*parent]);
+            outdated[number] = state.status == StepStatus::Compensated || (has_outdated_parent && !has_winner);
+        }
+        outdated
+    }
+
+    /// Retries the call or undo of a step that needs a decision.
+    fn repeat(&mut self, step: usize) {
+        let state = &mut self.state.steps[step];
+        state.needs = None;
+        if state.unclear_since.is_none() {
+            return self.undo(step);
+        }
+        state.unclear_since = Some(self.now);
+        state.is_undoing = state.status != StepStatus::Running;
+        let purpose = if state.is_undoing {
+            Purpose::Undo(state.undos)
+        } else {
+            Purpose::Call
+        };
+        let run = state.run;
+        self.commands.push(Command::Repeat(JobKey { step, run, purpose }));
+    }
+
+    /// Goes on without the call or undo of a step that needs a decision.
+    pub(super) fn skipped(&mut self, step: usize) -> Result<()> {
+        let state = &mut self.state.steps[step];
+        if state.needs.take().is_none() {
+            return Err(Error::conflict("this step does not need a decision"));
+        }
+        let run = state.run;
+        let purpose = if state.status == StepStatus::Running {
+            Purpose::Call
+        } else {
+            Purpose::Undo(state.undos)
+        };
+        self.commands.push(Command::DeleteJob(JobKey { step, run, purpose }));
+        if purpose == Purpose::Call {
+            let error = state.error.clone().unwrap_or_default();
+            self.fail(step, &error);
+        } else {
+            // The undo is skipped, so the step's effect remains.
+            (state.has_effect, state.unclear_since) = (false, None);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,180 @@
+//! Chooses the steps that can start, and builds their requests.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use api_common::checks::{KEY_MAX, date, is_line};
+use expr::{Template, Values};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use workflow_api::StepStatus;
+
+use super::definition::{Call, CallStep, Kind, Time};
+use super::evaluate::StepError;
+use super::event::{CallPlan, Command, JobKey, Purpose, Request};
+use super::machine::Machine;
+use super::size::{check_size, memory_bytes};
+
+/// The characters to percent-encode in a path value: all but the unreserved ones.
+const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+/// Marks an empty inserted value, until it is known whether it is in the path or the query.
+const NOTHING: char = '\0';
+/// Longest parameters of a call, in bytes.
+const PARAMETERS_MAX: usize = 2 * 1024 * 1024;
+/// Most memory for the requests of the steps that start together, in bytes. They are stored in one transaction.
+const REQUESTS_MAX: usize = 64 * 1024 * 1024;
+/// Most characters of a value that an error quotes.
+const QUOTED_MAX: usize = 100;
+/// A call is retried for at most this long, even if its service stays unavailable.
+const CALL_TIMEOUT: Duration = Duration::from_hours(31 * 24);
+
+impl Machine<'_> {
+    /// Starts or skips one step whose ancestors have ended. False if there is none.
+    pub(super) fn start_next(&mut self) -> bool {
+        // A step is settled when it and its ancestors have ended. After a retry, an ancestor of a completed step may run again.
+        let mut settled = vec![false; self.state.steps.len()];
+        for &number in &self.definition.sorted {
+            let step = &self.definition.steps[number];
+            let status = |step: usize| self.state.steps[step].status;
+            let parents = || step.depends_on.iter().copied();
+            let has_won = |parent: usize| settled[parent] && status(parent) == StepStatus::Completed;
+            let is_ready = parents().all(|parent| settled[parent]) || (step.joins_any && parents().any(has_won));
+            if !is_ready || status(number) != StepStatus::Pending {
+                settled[number] = is_ready && status(number).has_ended();
+                continue;
+            }
+            // A tolerated failure counts as completed.
+            let counts = |parent: usize| match status(parent) {
+                StepStatus::Failed => self.definition.steps[parent].may_fail,
+                other => other == StepStatus::Completed,
+            };
+            if !step.depends_on.is_empty() && !parents().any(counts) {
+                self.end_step(number, StepStatus::Skipped);
+            } else if let Err(error) = self.start(number) {
+                self.fail(number, &error.to_string());
+            }
+            return true;
+        }
+        false
+    }
+
+    fn start(&mut self, number: usize) -> Result<(), StepError> {
+        let (step, values) = (&self.definition.steps[number], self.values());
+        if let Some(condition) = &step.condition
+            && !self.evaluate(number, "condition", || condition.evaluate(&values))?
+        {
+            self.end_step(number, StepStatus::Skipped);
+            return Ok(());
+        }
+        let state = &mut self.state.steps[number];
+        state.status = StepStatus::Running;
+        state.started_at = Some(self.now);
+        let job = JobKey {
+            step: number,
+            run: state.run,
+            purpose: Purpose::Timer,
+        };
+        let fires_at = match &step.kind {
+            Kind::Call(work) => return self.call(number, work, &values),
+            Kind::Wait(Time::After(duration)) => self.now + *duration,
+            Kind::Wait(Time::At { at, .. }) => date("at", &self.line(number, "at", at, &values)?)?,
+            Kind::Event { name, key, timeout } => {
+                let name = self.line(number, "event", name, &values)?;
+                let key = key.as_ref().map(|key| self.line(number, "key", key, &values));
+                let (key, since) = (key.transpose()?, self.state.events_since(number));
+                self.commands.push(Command::Await { job, name, key, since });
+                self.now + *timeout
+            }
+            Kind::HumanTask { timeout, .. } => self.now + *timeout,
+        };
+        self.commands.push(Command::SetTimer(job, fires_at));
+        Ok(())
+    }
+
+    fn call(&mut self, number: usize, work: &CallStep, values: &Values) -> Result<(), StepError> {
+        let (purpose, timeout) = match &work.until {
+            Some(until) => (Purpose::Poll, until.within),
+            None => (Purpose::Call, CALL_TIMEOUT),
+        };
+        let request = self.request(number, "", &work.call, values)?;
+        self.commands.push(Command::Call(CallPlan {
+            job: JobKey {
+                step: number,
+                run: self.state.steps[number].run,
+                purpose,
+            },
+            request,
+            attempts: work.call.attempts,
+            has_fixed_pause: work.call.has_fixed_pause,
+            expires_at: self.now + timeout,
+        }));
+        Ok(())
+    }
+
+    /// Fills in a template that must yield one non-empty line, such as a name or key.
+    fn line(&mut self, step: usize, field: &str, template: &Template, values: &Values) -> Result<String, StepError> {
+        let text = self.evaluate(step, field, || template.render_text(values, str::to_owned))?;
+        if is_line(&text, KEY_MAX) {
+            return Ok(text);
+        }
+        let shown: String = text.chars().take(QUOTED_MAX).collect();
+        let issue = format!("{shown:?}; expected 1 to {KEY_MAX} characters in one line");
+        Err(StepError::new(field, issue))
+    }
+
+    /// Builds the request of a call. `prefix` stands before the names of its fields in errors and warnings.
+    pub(super) fn request(
+        &mut self,
+        step: usize,
+        prefix: &str,
+        call: &Call,
+        values: &Values,
+    ) -> Result<Request, StepError> {
+        let path = self.path(step, &format!("{prefix}action"), &call.path, values)?;
+        let field = format!("{prefix}parameters");
+        let mut parameters = None;
+        if let Some(template) = &call.parameters {
+            let json = self.evaluate(step, &field, || template.render(values))?;
+            check_size(&field, &json, PARAMETERS_MAX)?;
+            if call.method == "GET" && !json.is_object() && !json.is_null() {
+                self.warn(step, format!("{field}: not sent; the query of a GET must be an object"));
+            }
+            parameters = Some(json);
+        }
+        let bytes = self.requests_bytes + path.len() + parameters.as_ref().map_or(0, memory_bytes);
+        if bytes > REQUESTS_MAX {
+            let issue = format!("the requests of the steps that start together take more than {REQUESTS_MAX} bytes");
+            return Err(StepError::new(&field, issue));
+        }
+        self.requests_bytes = bytes;
+        Ok(Request {
+            service: call.service.clone(),
+            method: call.method.clone(),
+            path,
+            parameters,
+            timeout_ms: call.timeout.as_millis().try_into().unwrap_or(u64::MAX),
+            calls_back: call.calls_back,
+        })
+    }
+
+    /// Fills in the path of a call. Inserted values are percent-encoded, so that each stays within its path segment.
+    fn path(&mut self, step: usize, field: &str, template: &Template, values: &Values) -> Result<String, StepError> {
+        let has_nothing = Cell::new(false);
+        let encoded = |value: &str| {
+            if value.is_empty() {
+                has_nothing.set(true);
+                return NOTHING.to_string();
+            }
+            utf8_percent_encode(value, PLAIN).to_string()
+        };
+        let path = self.evaluate(step, field, || template.render_text(values, encoded))?;
+        if !has_nothing.get() {
+            return Ok(path);
+        }
+        // `DELETE orders/${result.id}` with an empty id would address all orders.
+        if path.split('?').next().is_some_and(|path| path.contains(NOTHING)) {
+            let shown: String = path.replace(NOTHING, "${…}").chars().take(QUOTED_MAX).collect();
+            return Err(StepError::new(field, format!("{shown:?} has an empty value")));
+        }
+        Ok(path.replace(NOTHING, ""))
+    }
+}

@@ -1,0 +1,156 @@
+//! A request to start a workflow, from a named definition or from the document in the request.
+
+use api_common::chain::Chain;
+use api_common::checks::hash_of;
+use api_common::nearest;
+use error::{Error, Result};
+use expr::Json;
+use serde::{Deserialize, Serialize};
+use workflow_api::DefinitionId;
+use workflow_api::document::field_names;
+use workflow_api::workflows::NamedStart;
+
+use super::definition::Definition;
+use super::size::{INPUT_MAX, check_size};
+
+/// A workflow that is about to start. For a trigger it is stored with the job.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StartPlan {
+    #[serde(rename = "id")]
+    pub(crate) definition_id: DefinitionId,
+    pub(crate) version: String,
+    pub(crate) document_hash: String,
+    pub(crate) input: Json,
+    pub(crate) key: String,
+    /// Detects reuse of the key with a different body.
+    pub(crate) body_hash: String,
+    /// Whether the end of another workflow triggers this one.
+    pub(crate) follows: bool,
+    /// What led to this start.
+    #[serde(default)]
+    pub(crate) cause: Chain,
+}
+
+/// A checked request.
+#[derive(Debug)]
+pub(crate) struct StartRequest {
+    pub(crate) target: Target,
+    input: Json,
+    pub(crate) key: String,
+    cause: Chain,
+    body_hash: String,
+    /// The hash with numbers rounded to 64 bits, as stored by releases that did not keep their digits.
+    rounded_body_hash: String,
+}
+
+/// Where the document is.
+#[derive(Debug)]
+pub(crate) enum Target {
+    Named {
+        id: DefinitionId,
+        version: Option<String>,
+        unknown_fields: Vec<String>,
+    },
+    Inline {
+        document: Json,
+        definition: Definition,
+    },
+}
+
+impl StartRequest {
+    /// Reads a request. The same key again gives the same workflow.
+    pub(crate) fn new(mut body: Json, key: String, cause: Chain) -> Result<Self> {
+        let (body_hash, rounded_body_hash) = (hash_of(&body), hash_of(&body.to_value()));
+        let has_input = body.get("input").is_some();
+        let input = body.as_object_mut().and_then(|fields| fields.remove("input"));
+        let input = input.unwrap_or_default();
+        check_size("input", &input, INPUT_MAX)?;
+        let target = match text_field(&body, "workflow_definition_id")? {
+            Some(id) => Target::Named {
+                id: id.into(),
+                version: text_field(&body, "version")?,
+                unknown_fields: unknown_fields(&body, has_input)?,
+            },
+            None => Target::Inline {
+                definition: Definition::inline(&body)?,
+                document: body,
+            },
+        };
+        Ok(Self {
+            target,
+            input,
+            key,
+            cause,
+            body_hash,
+            rounded_body_hash,
+        })
+    }
+
+    /// The fields beside those of [`NamedStart`]. Those of a document are among its warnings.
+    pub(crate) fn unknown_fields(&self) -> &[String] {
+        match &self.target {
+            Target::Named { unknown_fields, .. } => unknown_fields,
+            Target::Inline { .. } => &[],
+        }
+    }
+
+    /// Whether an earlier request with this hash had the same body.
+    pub(crate) fn has_body(&self, hash: &str) -> bool {
+        hash == self.body_hash || hash == self.rounded_body_hash
+    }
+
+    pub(crate) fn plan(&self, definition_id: DefinitionId, version: String, document_hash: String) -> StartPlan {
+        StartPlan {
+            definition_id,
+            version,
+            document_hash,
+            input: self.input.clone(),
+            key: self.key.clone(),
+            body_hash: self.body_hash.clone(),
+            follows: false,
+            cause: self.cause.clone(),
+        }
+    }
+
+    /// Any input is allowed, but only an object has fields. A condition on a missing field is false without an error.
+    pub(crate) fn input_warning(&self) -> Option<String> {
+        let kind = match &self.input {
+            Json::Null | Json::Object(_) => return None,
+            Json::String(text) if text.trim_start().starts_with('{') => "a text (is its JSON encoded twice?)",
+            Json::String(_) => "a text",
+            Json::Array(_) => "a list",
+            Json::Number(_) => "a number",
+            Json::Bool(_) => "a boolean",
+        };
+        Some(format!(
+            "input is {kind}, not an object, so every input.NAME is missing"
+        ))
+    }
+}
+
+fn text_field(body: &Json, name: &str) -> Result<Option<String>> {
+    match &body[name] {
+        Json::Null => Ok(None),
+        Json::String(text) => Ok(Some(text.clone())),
+        other => Err(Error::invalid(name, format!("{other}; expected a text"))),
+    }
+}
+
+/// # Errors
+/// A misspelt `version` would start any version, and without its `input` a workflow may skip an approval.
+fn unknown_fields(body: &Json, has_input: bool) -> Result<Vec<String>> {
+    let known_fields = field_names::<NamedStart>();
+    let names = body.as_object().into_iter().flat_map(|fields| fields.keys());
+    let is_missing = |known: &&str| match *known {
+        "input" => !has_input,
+        known => body.get(known).is_none(),
+    };
+    let check = |name: &String| match nearest(name, known_fields).filter(is_missing) {
+        Some(known) => Err(Error::invalid(name, format!("unknown field; did you mean {known:?}?"))),
+        None => Ok(name.clone()),
+    };
+    names
+        .filter(|name| !known_fields.contains(&name.as_str()))
+        .map(check)
+        .collect()
+}

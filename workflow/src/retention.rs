@@ -1,0 +1,52 @@
+//! What is deleted when: by age, and earlier if the database is too large. Each sweep also updates the gauges.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clock::Timestamp;
+use db::{Database, DbError, Transaction};
+use db_service::{Retention, SizeLimit};
+
+use crate::metrics::WorkflowMetrics;
+use crate::store::{retention, statistics};
+
+/// Events are kept for this long, for steps that begin to wait later.
+const EVENT_LIFETIME: Duration = Duration::from_hours(7 * 24);
+/// How long the event of a workflow's end is kept even if the database is full.
+const END_EVENT_LIFETIME_MIN: Duration = Duration::from_mins(10);
+/// The counts of a chain are deleted when it has started nothing for this long. Its length stays bounded.
+const CHAIN_IDLE: Duration = Duration::from_hours(30 * 24);
+
+#[derive(Debug)]
+pub(crate) struct WorkflowRetention {
+    /// How long workflows are kept after their end.
+    pub(crate) keep: Duration,
+    pub(crate) metrics: Arc<WorkflowMetrics>,
+}
+
+impl Retention for WorkflowRetention {
+    const INTERVAL: Duration = Duration::from_secs(30);
+    const FULL_MESSAGE: &'static str =
+        "the database has reached KEEP_MAX_GB, and no workflow in it has ended: none starts any more";
+
+    fn delete_batch(&self, tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> Result<bool, DbError> {
+        let is_full = limit.is_exceeded(tx)?;
+        // Every end of a workflow is an event, so in a full database those have to go early too.
+        let (ended_before, ends_before) = if is_full {
+            (Timestamp::MAX, now - END_EVENT_LIFETIME_MIN)
+        } else {
+            (now - self.keep, Timestamp::EPOCH)
+        };
+        let deleted = retention::delete_workflows(tx, ended_before, now)?;
+        retention::delete_events(tx, now - EVENT_LIFETIME, ends_before)?;
+        retention::delete_chains(tx, now - CHAIN_IDLE)?;
+        Ok(deleted == retention::BATCH || (is_full && deleted > 0))
+    }
+
+    async fn after_sweep(&self, db: &Database, now: Timestamp) -> Result<(), DbError> {
+        let counts = db.read(move |tx| statistics::count_open(tx, now)).await?;
+        self.metrics.active.set(counts.active);
+        self.metrics.stuck.set(counts.stuck);
+        Ok(())
+    }
+}

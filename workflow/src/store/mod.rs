@@ -1,0 +1,22 @@
+//! All SQL of the service, by table. Every function is part of its caller's transaction.
+
+pub(crate) mod chains;
+pub(crate) mod definitions;
+pub(crate) mod events;
+pub(crate) mod queue;
+pub(crate) mod retention;
+pub(crate) mod secrets;
+pub(crate) mod services;
+pub(crate) mod statistics;
+#[cfg(test)]
+pub(crate) mod testing;
+pub(crate) mod workflows;
+
+use db::Migrations;
+
+/// A released step never changes.
+pub(crate) const MIGRATIONS: Migrations = Migrations(&[
+    jobs::queue::TABLES,
+    include_str!("../../migrations/0002_workflows.sql"),
+    include_str!("../../migrations/0003_chains.sql"),
+]);

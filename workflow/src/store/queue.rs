@@ -1,0 +1,126 @@
+//! The jobs of the service. The serialized names of the variants and fields are stored.
+
+use std::time::Duration;
+
+use api_common::TenantId;
+use api_common::chain::Chain;
+use clock::Timestamp;
+use db::{DbError, Json, Transaction, params};
+use jobs::{NEVER, NewTask, Priority};
+use serde::{Deserialize, Serialize};
+use workflow_api::{EventId, WorkflowId};
+
+use crate::model::event::{CallPlan, JobKey};
+use crate::model::start_request::StartPlan;
+
+/// The stored kind of [`Task::Arrival`].
+pub(super) const ARRIVAL_KIND: &str = "arrival";
+/// A notification is retried for this long.
+const NOTIFY_TIMEOUT: Duration = Duration::from_hours(24);
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Task {
+    /// Calls a service.
+    Call(Json<CallTask>),
+    /// The timer of a step.
+    #[serde(rename = "wake")]
+    Timer(Json<TimerTask>),
+    /// The timeout of a workflow.
+    Deadline(Json<TimerTask>),
+    /// Gives an event to the step that waits for it.
+    Arrival(Json<ArrivalTask>),
+    /// Starts a workflow that an event has triggered.
+    Start(Json<StartTask>),
+    /// Submits a notification to the distributor.
+    #[serde(rename = "tell")]
+    Notify(Json<NotifyTask>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CallTask {
+    pub(crate) workflow: WorkflowId,
+    pub(crate) owner: TenantId,
+    #[serde(rename = "order")]
+    pub(crate) plan: CallPlan,
+    /// The workflows that led to the call.
+    #[serde(default, skip_serializing_if = "Chain::is_empty")]
+    pub(crate) chain: Chain,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TimerTask {
+    pub(crate) workflow: WorkflowId,
+    /// `None` for the workflow's deadline.
+    pub(crate) job: Option<JobKey>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ArrivalTask {
+    pub(crate) workflow: WorkflowId,
+    pub(crate) job: JobKey,
+    pub(crate) owner: TenantId,
+    pub(crate) name: String,
+    pub(crate) event: EventId,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StartTask {
+    pub(crate) owner: TenantId,
+    #[serde(rename = "start")]
+    pub(crate) plan: StartPlan,
+    /// When the event arrived.
+    #[serde(default, with = "clock::millis::option")]
+    pub(crate) triggered_at: Option<Timestamp>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct NotifyTask {
+    pub(crate) owner: TenantId,
+    /// The body of the request to the distributor.
+    pub(crate) message: expr::Json,
+    #[serde(default)]
+    pub(crate) chain: Chain,
+}
+
+/// The lane of an owner's calls to a service. The prefix keeps it distinct from other lanes.
+pub(crate) fn call_lane(owner: &TenantId, service: &str) -> String {
+    format!("call/{owner}/{service}")
+}
+
+impl Task {
+    /// Stores the job. That of a step or deadline replaces any job with the same id; a start is stored only once.
+    pub(crate) fn enqueue(&self, tx: &mut dyn Transaction, id: &str, due_at: Timestamp) -> Result<(), DbError> {
+        let job = |lane, priority, expires_at| NewTask {
+            id,
+            task: self,
+            lane,
+            priority,
+            due_at,
+            expires_at,
+        };
+        match self {
+            Self::Call(call) => {
+                let lane = call_lane(&call.owner, &call.plan.request.service);
+                job(&lane, Priority::Normal, call.plan.expires_at).enqueue_again(tx)
+            }
+            Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) => {
+                job("wake", Priority::Normal, NEVER).enqueue_again(tx)
+            }
+            Self::Start(_) => job("start", Priority::Normal, NEVER).enqueue_new(tx).map(drop),
+            Self::Notify(notify) => {
+                let lane = format!("tell/{}", notify.owner);
+                job(&lane, Priority::Low, due_at + NOTIFY_TIMEOUT).enqueue(tx)
+            }
+        }
+    }
+}
+
+/// The job with this id, if it is an arrival. The body of another job is not read, because it may be large or damaged.
+pub(crate) fn find_arrival(tx: &mut dyn Transaction, id: &str) -> Result<Option<ArrivalTask>, DbError> {
+    let found = tx.query_opt(
+        "SELECT body FROM jobs WHERE id = $1 AND kind = $2",
+        params![id, ARRIVAL_KIND],
+    )?;
+    Ok(found.map(|Json(arrival)| arrival))
+}

@@ -1,0 +1,203 @@
+//! Workflows and their logs.
+
+use std::time::Duration;
+
+use api_common::TenantId;
+use clock::Timestamp;
+use db::{DbError, Json, Transaction, params, select, to_value};
+use serde::{Deserialize, Serialize};
+use workflow_api::workflows::{ListQuery, LogEntry, LogEvent, WorkflowSummary};
+use workflow_api::{DefinitionId, StatusFilter, StepId, WorkflowId, WorkflowStatus};
+
+use crate::model::start_request::StartPlan;
+use crate::model::state::State;
+
+/// A workflow that does not wait by design is stuck if no step ends for this long.
+pub(super) const STUCK_AFTER: Duration = Duration::from_mins(30);
+/// Most entries of a log that are read.
+const LOG_MAX: usize = 1_000;
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct WorkflowRow {
+    pub(crate) owner: TenantId,
+    pub(crate) definition_id: DefinitionId,
+    pub(crate) document_hash: String,
+    pub(crate) state: Json<State>,
+    pub(crate) log_length: i64,
+    /// When a step last ended, or the status changed.
+    pub(crate) progressed_at: Timestamp,
+}
+
+/// A workflow that was started under an idempotency key.
+#[derive(Debug, Deserialize)]
+pub(crate) struct KeyedWorkflow {
+    pub(crate) id: WorkflowId,
+    pub(crate) status: WorkflowStatus,
+    pub(crate) body_hash: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct NewLogEntry<'a> {
+    pub(crate) workflow_id: &'a WorkflowId,
+    pub(crate) number: i64,
+    pub(crate) at: Timestamp,
+    pub(crate) event: LogEvent,
+    pub(crate) step: Option<&'a StepId>,
+    pub(crate) details: Option<String>,
+}
+
+pub(crate) fn insert(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    plan: &StartPlan,
+    state: State,
+    now: Timestamp,
+) -> Result<WorkflowRow, DbError> {
+    #[derive(Serialize)]
+    struct Row<'a> {
+        id: &'a WorkflowId,
+        owner: &'a TenantId,
+        idempotency_key: &'a str,
+        body_hash: &'a str,
+        definition_id: &'a DefinitionId,
+        version: &'a str,
+        document_hash: &'a str,
+        status: WorkflowStatus,
+        needs_decision: bool,
+        is_waiting: bool,
+        started_at: Timestamp,
+        progressed_at: Timestamp,
+        ended_at: Option<Timestamp>,
+        log_length: i64,
+        state: Json<&'a State>,
+    }
+    let row = Row {
+        id: &state.id,
+        owner,
+        idempotency_key: &plan.key,
+        body_hash: &plan.body_hash,
+        definition_id: &plan.definition_id,
+        version: &plan.version,
+        document_hash: &plan.document_hash,
+        status: state.status,
+        needs_decision: false,
+        is_waiting: false,
+        started_at: now,
+        progressed_at: now,
+        ended_at: state.ended_at,
+        log_length: 0,
+        state: Json(&state),
+    };
+    tx.insert("workflows", &row)?;
+    Ok(WorkflowRow {
+        owner: owner.clone(),
+        definition_id: plan.definition_id.clone(),
+        document_hash: plan.document_hash.clone(),
+        state: Json(state),
+        log_length: 0,
+        progressed_at: now,
+    })
+}
+
+/// Writes the state, and the columns that are derived from it.
+pub(crate) fn update(tx: &mut dyn Transaction, workflow: &WorkflowRow, is_waiting: bool) -> Result<(), DbError> {
+    #[derive(Serialize)]
+    struct Row<'a> {
+        id: &'a WorkflowId,
+        status: WorkflowStatus,
+        needs_decision: bool,
+        is_waiting: bool,
+        started_at: Timestamp,
+        progressed_at: Timestamp,
+        ended_at: Option<Timestamp>,
+        log_length: i64,
+        state: Json<&'a State>,
+    }
+    let state = &workflow.state.0;
+    let row = Row {
+        id: &state.id,
+        status: state.status,
+        needs_decision: state.needs_decision(),
+        is_waiting,
+        started_at: state.started_at,
+        progressed_at: workflow.progressed_at,
+        ended_at: state.ended_at,
+        log_length: workflow.log_length,
+        state: Json(state),
+    };
+    tx.update("workflows", &["id"], &row)
+}
+
+/// Reads a workflow of any owner, and locks it until the commit.
+pub(crate) fn lock(tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<WorkflowRow>, DbError> {
+    tx.lock(select!(WorkflowRow, "FROM workflows WHERE id = $1"), params![id])
+}
+
+pub(crate) fn find(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    id: &WorkflowId,
+) -> Result<Option<WorkflowRow>, DbError> {
+    tx.query_opt(
+        select!(WorkflowRow, "FROM workflows WHERE id = $1 AND owner = $2"),
+        params![id, owner],
+    )
+}
+
+pub(crate) fn find_by_key(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    key: &str,
+) -> Result<Option<KeyedWorkflow>, DbError> {
+    let sql = select!(
+        KeyedWorkflow,
+        "FROM workflows WHERE owner = $1 AND idempotency_key = $2"
+    );
+    tx.query_opt(sql, params![owner, key])
+}
+
+/// The newest workflows that match `query`. `status` and `limit` are its checked values.
+pub(crate) fn list(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    query: &ListQuery,
+    status: Option<StatusFilter>,
+    limit: usize,
+    now: Timestamp,
+) -> Result<Vec<WorkflowSummary>, DbError> {
+    let (definition, after) = (query.definition.as_deref(), query.after.as_deref());
+    let mut values = params![owner, definition.unwrap_or_default(), after.unwrap_or_default(), limit].to_vec();
+    let condition = match status {
+        None => "TRUE",
+        Some(StatusFilter::NeedsDecision) => "needs_decision = 1",
+        Some(StatusFilter::Stuck) => {
+            values.push(to_value(&(now - STUCK_AFTER))?);
+            "(needs_decision = 1 OR (ended_at IS NULL AND is_waiting = 0 AND progressed_at < $5))"
+        }
+        Some(StatusFilter::Status(status)) => {
+            values.push(to_value(&status)?);
+            "status = $5"
+        }
+    };
+    let sql = format!(
+        "SELECT id AS workflow_id, definition_id AS definition, version, status, needs_decision, started_at, ended_at AS completed_at
+         FROM workflows WHERE owner = $1 AND {condition} AND ($2 = '' OR definition_id = $2) AND ($3 = '' OR id < $3)
+         ORDER BY id DESC LIMIT $4"
+    );
+    tx.query_as(&sql, &values)
+}
+
+pub(crate) fn append_log(tx: &mut dyn Transaction, entry: &NewLogEntry<'_>) -> Result<(), DbError> {
+    tx.insert("workflow_log", entry)
+}
+
+/// The latest entries of a workflow's log, oldest first.
+pub(crate) fn log(tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Vec<LogEntry>, DbError> {
+    let sql = select!(
+        LogEntry,
+        "FROM workflow_log WHERE workflow_id = $1 ORDER BY number DESC LIMIT {LOG_MAX}"
+    );
+    let mut entries = tx.query_as(sql, params![id])?;
+    entries.reverse();
+    Ok(entries)
+}

@@ -1,0 +1,311 @@
+//! Runs the jobs: sends their requests, and applies the results to workflows.
+//!
+//! Every transaction locks the workflow before the job, to avoid deadlocks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clock::{Clock, Timestamp};
+use db::Transaction;
+use expr::Json;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use jobs::queue::{self, settle, settle_with_lane};
+use jobs::{Job, LaneHealth, Next, Outcome, SettleError, Settled, TaskHandler};
+use workflow_api::WorkflowId;
+
+use crate::callbacks::CallbackTokens;
+use crate::client::responses::{self, classify};
+use crate::client::{ServiceClient, ServiceRequest};
+use crate::engine::transition::LockedWorkflow;
+use crate::engine::{Engine, start};
+use crate::model::attempt::{AttemptResult, History, KEY_LIFETIME, NextAttempt, decide};
+use crate::model::event::{Event, Purpose};
+use crate::model::services::{DISTRIBUTOR, WORKFLOW};
+use crate::store;
+use crate::store::queue::{CallTask, NotifyTask, Task};
+
+/// How long the distributor may take.
+const DISTRIBUTOR_TIMEOUT: Duration = Duration::from_secs(30);
+/// The header with the URL for a later result.
+const CALLBACK: HeaderName = HeaderName::from_static("workflow-callback");
+
+type Recorded = Result<(Settled, Next), SettleError>;
+
+pub(crate) struct Worker {
+    pub(crate) engine: Arc<Engine>,
+    pub(crate) client: ServiceClient,
+    pub(crate) tokens: CallbackTokens,
+    pub(crate) clock: Clock,
+}
+
+/// The result of a request, and the warnings in its response.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    result: AttemptResult,
+    warnings: Vec<String>,
+}
+
+impl From<AttemptResult> for Attempt {
+    fn from(result: AttemptResult) -> Self {
+        let warnings = Vec::new();
+        Self { result, warnings }
+    }
+}
+
+impl TaskHandler for Worker {
+    type Task = Task;
+    /// `None` for jobs that send no request.
+    type Output = Option<Attempt>;
+
+    async fn attempt(&self, job: &Job, task: &Task) -> Option<Attempt> {
+        match task {
+            Task::Call(call) => Some(self.call(job, call).await.unwrap_or_else(Attempt::from)),
+            Task::Notify(notify) => Some(self.notify(job, notify).await.into()),
+            Task::Timer(_) | Task::Deadline(_) | Task::Arrival(_) | Task::Start(_) => None,
+        }
+    }
+
+    fn record(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &Job,
+        task: &Task,
+        output: Option<&Option<Attempt>>,
+        now: Timestamp,
+    ) -> Recorded {
+        let expired = Attempt::from(AttemptResult::Expired);
+        let attempt = output.and_then(Option::as_ref).unwrap_or(&expired);
+        let (workflow, event) = match task {
+            Task::Call(call) => return self.record_call(tx, job, call, attempt, now),
+            Task::Notify(_) => {
+                let (outcome, health) = (notify_outcome(job, &attempt.result), lane_health(&attempt.result));
+                return Ok((settle_with_lane(tx, job, &outcome, health, now)?, Next::default()));
+            }
+            Task::Start(task) => {
+                let settled = settle(tx, job, &Outcome::Done, now)?;
+                start::triggered(&self.engine, tx, task, now)?;
+                return Ok((settled, Next::default()));
+            }
+            Task::Arrival(arrival) => {
+                let event = store::events::find(tx, &arrival.owner, &arrival.name, &arrival.event)?;
+                let data = event.map(|event| event.data.0).unwrap_or_default();
+                (&arrival.workflow, Event::Arrived(arrival.job, data))
+            }
+            Task::Timer(timer) | Task::Deadline(timer) => {
+                (&timer.workflow, timer.job.map_or(Event::TimedOut, Event::TimerFired))
+            }
+        };
+        self.settle_with_event(tx, job, &Outcome::Done, workflow, event, now)
+    }
+
+    fn abandon(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &Job,
+        task: &Task,
+        reason: &str,
+        now: Timestamp,
+    ) -> Result<Settled, SettleError> {
+        let error = reason.to_owned();
+        let dead = Outcome::Dead { error };
+        let (workflow, key) = match task {
+            Task::Notify(_) => return settle(tx, job, &dead, now),
+            Task::Start(task) => {
+                let settled = settle(tx, job, &dead, now)?;
+                // The failed workflow takes the job's place: a person can see and retry it.
+                queue::delete(tx, &job.id)?;
+                start::fail_triggered(&self.engine, tx, task, reason, now)?;
+                return Ok(settled);
+            }
+            Task::Call(call) => (&call.workflow, Some(call.plan.job)),
+            Task::Arrival(arrival) => (&arrival.workflow, Some(arrival.job)),
+            Task::Timer(timer) | Task::Deadline(timer) => (&timer.workflow, timer.job),
+        };
+        let reason = reason.to_owned();
+        let (settled, _) =
+            self.settle_with_event(tx, job, &dead, workflow, Event::JobAbandoned { job: key, reason }, now)?;
+        Ok(settled)
+    }
+}
+
+impl Worker {
+    /// Makes one attempt of a call. The error is the result of an attempt without a response.
+    async fn call(&self, job: &Job, call: &CallTask) -> Result<Attempt, AttemptResult> {
+        let (purpose, request) = (call.plan.job.purpose, &call.plan.request);
+        let is_key_expired = |since: Timestamp| since + KEY_LIFETIME <= self.clock.timestamp();
+        let key = match purpose {
+            // Each poll has its own idempotency key, so that it gets a fresh response.
+            Purpose::Poll => format!("{}{}", job.id, job.run),
+            _ if job.interrupted_at().is_some_and(is_key_expired) => return Err(AttemptResult::Expired),
+            _ => job.id.clone(),
+        };
+        let mut headers = HeaderMap::new();
+        if request.calls_back {
+            headers.insert(CALLBACK, self.callback_url(job, call).await?);
+        }
+        let sent = ServiceRequest {
+            owner: &call.owner,
+            service: &request.service,
+            method: Method::try_from(request.method.as_str()).unwrap_or(Method::POST),
+            path: &request.path,
+            parameters: request.parameters.as_ref(),
+            timeout: Duration::from_millis(request.timeout_ms.max(1)),
+            key: &key,
+            chain: &call.chain,
+            headers,
+        };
+        let reply = self.client.send(sent).await?;
+        let result = if request.calls_back && reply.status == StatusCode::ACCEPTED {
+            AttemptResult::Accepted
+        } else {
+            classify(&reply, purpose)
+        };
+        let warnings = responses::warnings(&reply, &request.service, purpose);
+        Ok(Attempt { result, warnings })
+    }
+
+    /// The URL at which a service reports the result of a call.
+    async fn callback_url(&self, job: &Job, call: &CallTask) -> Result<HeaderValue, AttemptResult> {
+        let Some(own) = self.client.find(&call.owner, WORKFLOW).await? else {
+            let error = format!("callbacks need this service's own URL as service {WORKFLOW:?}");
+            return Err(AttemptResult::unavailable(error));
+        };
+        let (base, token) = (own.url.trim_end_matches('/'), self.tokens.sign(&job.id));
+        HeaderValue::try_from(format!("{base}/workflows/callbacks/{}/{token}", job.id))
+            .map_err(AttemptResult::unavailable)
+    }
+
+    /// Submits a notification to the distributor, if there is one.
+    async fn notify(&self, job: &Job, task: &NotifyTask) -> AttemptResult {
+        if let Ok(None) = self.client.find(&task.owner, DISTRIBUTOR).await {
+            return AttemptResult::Done(Json::Null);
+        }
+        let sent = ServiceRequest {
+            owner: &task.owner,
+            service: DISTRIBUTOR,
+            method: Method::POST,
+            path: "distribution/submit",
+            parameters: Some(&task.message),
+            timeout: DISTRIBUTOR_TIMEOUT,
+            key: &job.id,
+            chain: &task.chain,
+            headers: HeaderMap::new(),
+        };
+        match self.client.send(sent).await {
+            Ok(reply) => classify(&reply, Purpose::Call),
+            Err(result) => result,
+        }
+    }
+
+    fn record_call(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &Job,
+        call: &CallTask,
+        attempt: &Attempt,
+        now: Timestamp,
+    ) -> Recorded {
+        let Some(workflow) = LockedWorkflow::lock(&self.engine, tx, &call.workflow)? else {
+            return Ok((settle(tx, job, &Outcome::Done, now)?, Next::default()));
+        };
+        let (key, state, result) = (call.plan.job, &workflow.row.state, &attempt.result);
+        let history = History {
+            failures: job.failures,
+            runs: job.run,
+            interrupted_at: job.interrupted_at(),
+        };
+        let decision = decide(&workflow.definition, state, &call.plan, history, result, now);
+        let settled = settle_with_lane(tx, job, &call_outcome(decision.next), lane_health(result), now)?;
+        if let Some(at) = decision.expires_at {
+            queue::set_expiry(tx, &job.id, at)?;
+        }
+        // A poll gets the same warnings each time, and must not rewrite the workflow for them.
+        let (mut events, step) = (decision.events, &state.steps[key.step]);
+        let unseen = attempt
+            .warnings
+            .iter()
+            .filter(|text| step.run == key.run && step.takes_warning(text));
+        events.extend(unseen.map(|text| Event::StepWarned(key.step, text.clone())));
+        if events.is_empty() {
+            return Ok((settled, Next::default()));
+        }
+        if let AttemptResult::Done(result) = result
+            && let Some(error) = responses::json_error(result)
+        {
+            let warning = format!("the result is text, because the response is not valid JSON: {error}");
+            events.insert(0, Event::StepWarned(key.step, warning));
+        }
+        Ok((settled, workflow.apply_events(tx, events, now)?.next))
+    }
+
+    /// Settles a job, and applies an event to its workflow unless that has been deleted.
+    fn settle_with_event(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &Job,
+        outcome: &Outcome,
+        workflow: &WorkflowId,
+        event: Event,
+        now: Timestamp,
+    ) -> Recorded {
+        let workflow = LockedWorkflow::lock(&self.engine, tx, workflow)?;
+        let settled = settle(tx, job, outcome, now)?;
+        match workflow {
+            Some(workflow) => Ok((settled, workflow.apply_events(tx, [event], now)?.next)),
+            None => Ok((settled, Next::default())),
+        }
+    }
+}
+
+fn call_outcome(next: NextAttempt) -> Outcome {
+    match next {
+        NextAttempt::None => Outcome::Done,
+        NextAttempt::At(at) => Outcome::Later(at.as_millis()),
+        NextAttempt::WhenAvailable { error, retry_after } => Outcome::Unavailable { error, retry_after },
+        NextAttempt::After { error, pause } => Outcome::Failed {
+            error,
+            repeats_max: None,
+            pause: Some(pause),
+        },
+        NextAttempt::Manual { error } => Outcome::Dead { error },
+    }
+}
+
+fn notify_outcome(job: &Job, result: &AttemptResult) -> Outcome {
+    match result {
+        AttemptResult::Done(_) | AttemptResult::Unusable(_) | AttemptResult::Accepted => Outcome::Done,
+        AttemptResult::Rejected(error) => {
+            tracing::error!(job = job.id, error, "the distributor rejected a notification");
+            Outcome::Done
+        }
+        AttemptResult::Expired => {
+            tracing::error!(
+                job = job.id,
+                "a notification expired before the distributor accepted it"
+            );
+            Outcome::Done
+        }
+        AttemptResult::Unavailable { error, retry_after, .. } => Outcome::Unavailable {
+            error: error.clone(),
+            retry_after: *retry_after,
+        },
+        AttemptResult::MaybeRejected(error)
+        | AttemptResult::Conflict(error)
+        | AttemptResult::Failed(error)
+        | AttemptResult::Unclear(error) => Outcome::Failed {
+            error: error.clone(),
+            repeats_max: None,
+            pause: None,
+        },
+    }
+}
+
+/// What an attempt shows about its service. Any response but "unavailable" shows that other calls need not wait.
+fn lane_health(result: &AttemptResult) -> LaneHealth {
+    match *result {
+        AttemptResult::Unavailable { retry_after, .. } => LaneHealth::Down { retry_after },
+        // Each step has its own timeout, so one that is too short must not pause the others.
+        AttemptResult::Unclear(_) | AttemptResult::Expired => LaneHealth::Unknown,
+        _ => LaneHealth::Up,
+    }
+}
