@@ -43,3 +43,21 @@ def record_protocol_errors(s: Scenario, path: str, body: Row) -> None:
     s.post(path, body, {"idempotency-key": "k" * 300})
     s.post(path, body, {"dronedispatch-chain": "not a chain"})
     s.get(BACKUP[s.service])
+
+
+def record_backup_and_restore(s: Scenario) -> None:
+    """Restores one row into a service with `FOR_RESTORE`, and takes a snapshot of it."""
+    path, backup = BACKUP[s.service], {"backup": "first"}
+    page = {"table": "lanes", "columns": ["lane", "failures", "paused_until"], "rows": [["shop", 2, 0]]}
+    version = s.get(path)["version"]
+    s.post(f"{path}/restore/rows", backup | {"offset": 0, "page": page})
+    s.post(f"{path}/restore/begin", backup | {"version": version + 1})
+    s.post(f"{path}/restore/begin", backup | {"version": version})
+    s.post(f"{path}/restore/rows", backup | {"offset": 0, "page": page})
+    s.post(f"{path}/restore/finish", backup | {"rows": 2})
+    s.post(f"{path}/restore/finish", backup | {"rows": 1})
+    s.post(f"{path}/hold", {"timeout_sec": 0})
+    with s.opened("POST", f"{path}/hold", {"timeout_sec": 1}) as response:
+        assert not response.read().strip()
+    with s.opened("POST", f"{path}/snapshot") as response:
+        s.transcript.add(response.read().decode().strip())

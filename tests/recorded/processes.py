@@ -51,7 +51,9 @@ def running(program: Path, folder: Path, settings: dict[str, str]) -> Iterator[s
 
     try:
         address = wait_for(f"{program.name} listens", announced)[1]
-        wait_for(f"{program.name} is ready", lambda: status_of(address, "GET", "/ready") == 200)
+        # A service that waits for a restore is never ready.
+        probe = "/health" if "FOR_RESTORE" in settings else "/ready"
+        wait_for(f"{program.name} is ready", lambda: status_of(address, "GET", probe) == 200)
         yield address
     finally:
         process.kill()

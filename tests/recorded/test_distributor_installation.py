@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from common import await_checks, record_document, record_metrics, record_protocol_errors
+from common import await_checks, record_backup_and_restore, record_document, record_metrics, record_protocol_errors
 from distributing import (
     BULK,
     LONG_AGO,
@@ -126,3 +126,8 @@ def test_rows_of_an_earlier_release(s: Scenario) -> None:
         s.get(path)
     submit(s, {"data_type": "GENERATED_REPORT", "payload": 1})
     s.stored("distribution_deliveries")
+
+
+@pytest.mark.settings(FOR_RESTORE="1")
+def test_backup_and_restore(s: Scenario) -> None:
+    record_backup_and_restore(s)

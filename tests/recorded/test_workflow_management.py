@@ -1,7 +1,7 @@
 """Definitions, services, lists, bulk routes, health and keys."""
 
 import pytest
-from common import await_checks, record_document, record_metrics, record_protocol_errors
+from common import await_checks, record_backup_and_restore, record_document, record_metrics, record_protocol_errors
 from jsontext import AWKWARD, Raw
 from peers import Reply
 from scenario import Row, Scenario
@@ -233,3 +233,8 @@ def test_keys(s: Scenario) -> None:
         s.post(f"{path}/steps/{step}/decide", approve)
     s.get(path)
     s.stored()
+
+
+@pytest.mark.settings(FOR_RESTORE="1")
+def test_backup_and_restore(s: Scenario) -> None:
+    record_backup_and_restore(s)
