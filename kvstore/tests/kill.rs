@@ -1,7 +1,5 @@
 //! The real program, killed in the middle of writing.
 
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,6 +9,8 @@ use register::message::{NodeEnvelope, NodeEnvelopeReply};
 use register::{Ballot, Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request, Standing};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use service::testing::Process;
+use tokio::process::Command;
 
 /// Time limit of every request.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -21,44 +21,11 @@ const ROUNDS: u64 = 3;
 /// Acknowledged writes of each writer before the kill.
 const WRITES_BEFORE_KILL: u64 = 40;
 
-/// A running node, ended when dropped.
-struct Running {
-    process: Child,
-    url: String,
-}
-
-impl Running {
-    /// Starts the program on a free port.
-    fn start(db_file: &std::path::Path) -> Self {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_kvstore"))
-            .env("LISTEN", "127.0.0.1:0")
-            .env("DB_FILE", db_file)
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the program was built with the test");
-        let errors = BufReader::new(process.stderr.take().expect("it is piped"));
-        let mut lines = errors.lines().map_while(Result::ok);
-        let url = lines.find_map(|line| Some(line.split_once("listening on ")?.1.to_owned()));
-        // Keeps reading, so that the pipe never fills up or closes.
-        std::thread::spawn(move || lines.for_each(drop));
-        Self {
-            process,
-            url: url.expect("it says where it listens"),
-        }
-    }
-
-    /// Sends SIGKILL, which leaves the process no chance to clean up.
-    fn kill(&mut self) {
-        // It may have ended already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.kill();
-    }
+/// Starts a node on a free port.
+async fn start(db_file: &std::path::Path) -> Process {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvstore"));
+    command.env("LISTEN", "127.0.0.1:0").env("DB_FILE", db_file);
+    Process::start(command).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -69,7 +36,7 @@ async fn what_was_acknowledged_survives_kill_9() {
     // The highest acknowledged number of each writer. The next number may or may not be stored.
     let acknowledged: Arc<Vec<AtomicU64>> = Arc::new((0..WRITERS).map(|_| AtomicU64::new(0)).collect());
     for round in 1..=ROUNDS {
-        let mut running = Running::start(&db_file);
+        let running = start(&db_file).await;
         let killed = Arc::new(AtomicBool::new(false));
         let writers: Vec<_> = (0..WRITERS)
             .map(|writer| {
@@ -98,11 +65,11 @@ async fn what_was_acknowledged_survives_kill_9() {
             tokio::task::yield_now().await;
         }
         killed.store(true, Ordering::SeqCst);
-        running.kill();
+        running.kill().await;
         for writer in writers {
             writer.await.unwrap();
         }
-        let running = Running::start(&db_file);
+        let running = start(&db_file).await;
         for (writer, acknowledged) in acknowledged.iter().enumerate() {
             let answer = client
                 .get(format!("{}/kv/w{writer}", running.url))
@@ -118,11 +85,12 @@ async fn what_was_acknowledged_survives_kill_9() {
                 "{found} after {acknowledged} was acknowledged"
             );
         }
+        running.kill().await;
     }
 }
 
 /// Sends a coordinator's request and returns the answer.
-async fn ask<T: DeserializeOwned>(running: &Running, path: &str, message: &impl Serialize) -> T {
+async fn ask<T: DeserializeOwned>(running: &Process, path: &str, message: &impl Serialize) -> T {
     let client = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build();
     let body = postcard::to_stdvec(message).expect("messages can be encoded");
     let post = client
@@ -140,7 +108,7 @@ fn now() -> HlcTime {
     HlcTime::from_unix_ms(since_epoch.as_millis().try_into().expect("but not by much"))
 }
 
-async fn ask_node(running: &Running, request: NodeRequest) -> NodeStatus {
+async fn ask_node(running: &Process, request: NodeRequest) -> NodeStatus {
     let message = NodeEnvelope {
         clock: now(),
         sender: 1,
@@ -156,7 +124,7 @@ async fn ask_node(running: &Running, request: NodeRequest) -> NodeStatus {
 async fn what_a_node_was_told_of_itself_survives_kill_9() {
     let dir = tempfile::tempdir().unwrap();
     let db_file = dir.path().join("kv.db");
-    let mut running = Running::start(&db_file);
+    let running = start(&db_file).await;
     let incarnation = ask_node(&running, NodeRequest::Status).await.incarnation;
     let peers = vec![Peer {
         name: "http://other:9000".into(),
@@ -171,7 +139,7 @@ async fn what_a_node_was_told_of_itself_survives_kill_9() {
         time: now(),
         incarnation: 9,
     };
-    let read_after = async |running: &Running, request: Request| {
+    let read_after = async |running: &Process, request: Request| {
         let envelope = Envelope {
             clock: now(),
             sender: 1,
@@ -184,8 +152,8 @@ async fn what_a_node_was_told_of_itself_survives_kill_9() {
     let reply = read_after(&running, Request::Prepare { ballot: promised }).await;
     assert!(matches!(reply, Reply::Promised(_)), "{reply:?}");
 
-    running.kill();
-    let mut running = Running::start(&db_file);
+    running.kill().await;
+    let running = start(&db_file).await;
     let found = ask_node(&running, NodeRequest::Status).await;
     let expected = NodeStatus {
         standing: Standing::Returned,
@@ -215,8 +183,8 @@ async fn what_a_node_was_told_of_itself_survives_kill_9() {
     };
     let filling = ask_node(&running, refill).await;
 
-    running.kill();
-    let running = Running::start(&db_file);
+    running.kill().await;
+    let running = start(&db_file).await;
     assert_eq!(ask_node(&running, NodeRequest::Status).await, filling.after_restart());
     let reply = read_after(&running, Request::Read).await;
     assert!(matches!(reply, Reply::Failed { .. }), "it is not filled yet: {reply:?}");

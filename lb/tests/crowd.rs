@@ -7,17 +7,17 @@
 #[path = "it/support.rs"]
 mod support;
 
-use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use axum::Router;
 use axum::routing::any;
 use futures_util::{StreamExt, stream};
+use service::testing::Process;
 use support::Gateway;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::process::Command;
 
 const IDLE: usize = 10_000;
 const SLOW: usize = 1_000;
@@ -31,44 +31,14 @@ const PER_SOURCE: usize = 500;
 /// The longest time for a step, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(180);
 
-/// Ends the program when the test ends, for any reason.
-struct Program {
-    process: Child,
-    addr: SocketAddr,
-}
-
-impl Program {
-    fn start(gateway: SocketAddr) -> Self {
-        let target = format!("http://{gateway}");
-        let mut process = Command::new(env!("CARGO_BIN_EXE_lb"))
-            .args([
-                "--listen",
-                "127.0.0.1:0",
-                "--target-url",
-                &target,
-                "--access-log",
-                "off",
-            ])
-            // No connection may time out while this test is slow.
-            .args(["--lb-keep-alive-sec", "3600", "--lb-request-head-sec", "3600"])
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let addr = lines
-            .find_map(|line| line.unwrap().split_once("listening on http://")?.1.trim().parse().ok())
-            .expect("it says where it listens");
-        // Further output must not fill the pipe.
-        std::thread::spawn(move || lines.for_each(drop));
-        Self { process, addr }
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+async fn start_lb(gateway: SocketAddr) -> Process {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_lb"));
+    command
+        .args(["--listen", "127.0.0.1:0", "--access-log", "off"])
+        .args(["--target-url", &format!("http://{gateway}")])
+        // No connection may time out while this test is slow.
+        .args(["--lb-keep-alive-sec", "3600", "--lb-request-head-sec", "3600"]);
+    Process::start(command).await
 }
 
 #[expect(
@@ -123,9 +93,10 @@ async fn within<T>(what: &str, work: impl Future<Output = T>) -> T {
 async fn others_are_served_beside_many_idle_and_slow_connections() {
     let (idle_count, slow_count) = crowd();
     let gateway = Gateway::start(Router::new().fallback(any(|| async { "ok" }))).await;
-    let lb = Program::start(gateway.addr);
+    let lb = start_lb(gateway.addr).await;
+    let addr: SocketAddr = lb.url.trim_start_matches("http://").parse().unwrap();
     let idle = stream::iter(0..idle_count).map(|number| async move {
-        let mut stream = connect(lb.addr, number).await;
+        let mut stream = connect(addr, number).await;
         ask(&mut stream).await;
         stream
     });
@@ -135,7 +106,7 @@ async fn others_are_served_beside_many_idle_and_slow_connections() {
     )
     .await;
     let slow = stream::iter(0..slow_count).map(|number| async move {
-        let mut stream = connect(lb.addr, idle_count + number).await;
+        let mut stream = connect(addr, idle_count + number).await;
         stream
             .write_all(b"GET / HTTP/1.1\r\nHost: x\r\nX-Slow: ")
             .await
@@ -143,7 +114,7 @@ async fn others_are_served_beside_many_idle_and_slow_connections() {
         stream
     });
     let mut slow: Vec<_> = within("slow connections", slow.buffer_unordered(64).collect()).await;
-    let mut other = connect(lb.addr, idle_count + slow_count).await;
+    let mut other = connect(addr, idle_count + slow_count).await;
     for _ in 0..20 {
         for stream in &mut slow {
             stream.write_all(b"y").await.unwrap();
@@ -151,7 +122,7 @@ async fn others_are_served_beside_many_idle_and_slow_connections() {
         for _ in 0..10 {
             within("another client's answer", ask(&mut other)).await;
         }
-        let mut fresh = connect(lb.addr, idle_count + slow_count + 1).await;
+        let mut fresh = connect(addr, idle_count + slow_count + 1).await;
         within("a new client's answer", ask(&mut fresh)).await;
     }
     // All idle connections still work.
