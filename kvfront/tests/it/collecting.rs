@@ -3,16 +3,13 @@
 use register::{Ballot, Key, Reply, Request};
 use serde_json::json;
 
-use crate::support::{Cluster, eventually, now};
+use crate::support::{Cluster, now, until};
 
 /// Collects almost at once.
 const QUICKLY: [&str; 4] = ["--collect-every-sec", "0.1", "--tombstone-keep-sec", "0.2"];
 
 async fn nothing_is_left(cluster: &Cluster) {
-    eventually("no node holds anything", || async {
-        cluster.records().await.is_empty().then_some(())
-    })
-    .await;
+    until("no node holds anything", async || cluster.records().await.is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,9 +62,9 @@ async fn a_node_that_slept_through_a_thousand_deletes_brings_none_back() {
     .await;
     cluster.stores[1].stop().await;
     batch(&cluster, &|n| json!({ "op": "delete", "key": format!("k{n}") })).await;
-    eventually("their tombstones wait for it", || async {
+    until("their tombstones wait for it", async || {
         let (_, report) = cluster.client.get("/cluster").await;
-        (report["collection"]["waiting"].as_u64() >= Some(KEYS as u64)).then_some(())
+        report["collection"]["waiting"].as_u64() >= Some(KEYS as u64)
     })
     .await;
     let tombstones = cluster.records().await.len();
@@ -117,10 +114,10 @@ async fn a_fence_that_must_be_remembered_keeps_its_tombstone() {
     assert_eq!(cluster.client.delete("/kv/fenced").await.0, 200);
     cluster.client.put("plain", json!(1)).await;
     assert_eq!(cluster.client.delete("/kv/plain").await.0, 200);
-    eventually("only the fenced one is left", || async {
+    until("only the fenced one is left", async || {
         let records = cluster.records().await;
         let names: Vec<_> = records.iter().map(|(_, record)| record.key.name().to_owned()).collect();
-        (!names.is_empty() && names.iter().all(|name| name == "fenced")).then_some(())
+        !names.is_empty() && names.iter().all(|name| name == "fenced")
     })
     .await;
     let lower = json!({ "value": 2, "fence": 6 }).to_string();

@@ -3,7 +3,7 @@
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 
-use crate::support::{Client, Cluster, eventually};
+use crate::support::{Client, Cluster, until};
 
 const BIG: &str = "12345678901234567890123";
 const NEXT: &str = "12345678901234567890124";
@@ -47,10 +47,7 @@ async fn put_and_tag(client: &Client, key: &str, value: Value) -> String {
 }
 
 async fn until_absent(client: &Client, key: &str) {
-    eventually("the value expires", || async {
-        client.value(key).await.is_none().then_some(())
-    })
-    .await;
+    until("the value expires", async || client.value(key).await.is_none()).await;
 }
 
 async fn preconditions_count(cluster: Cluster) {

@@ -2,16 +2,16 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, eventually};
+use crate::support::{Cluster, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn by_default_one_answer_is_enough_when_it_is_set_so_and_never_for_a_swap() {
     let mut cluster = Cluster::with(3, &["--default-consistency", "one"]).await;
     let client = cluster.client.clone();
     client.put("k", json!(1)).await;
-    eventually("both homes have it", || async {
+    until("both homes have it", async || {
         let copies = cluster.copies("k").await;
-        (copies.iter().flatten().count() == 2).then_some(())
+        copies.iter().flatten().count() == 2
     })
     .await;
     let list = cluster.list_of("k");
@@ -63,10 +63,7 @@ async fn operations_of_a_batch_may_do_what_single_calls_may(cluster: Cluster) {
         (&first[4]["fence_seen"], &first[5]["fence_seen"]),
         (&json!(5), &json!(5))
     );
-    eventually("its time comes", || async {
-        client.value("t").await.is_none().then_some(())
-    })
-    .await;
+    until("its time comes", async || client.value("t").await.is_none()).await;
     let second = run(json!([
         {"op": "unlock", "key": "l", "token": "not this"},
         {"op": "unlock", "key": "l", "token": first[0]["token"]},

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::support::{Client, Cluster, eventually, metric};
+use crate::support::{Client, Cluster, metric, until};
 
 /// Waits until this node votes under this generation.
 async fn votes_again(cluster: &Cluster, store: usize, generation: u64) {
-    eventually("it is filled and votes", || async {
+    until("it is filled and votes", async || {
         let report = cluster.report_of(store).await;
-        (report["standing"] == "voting" && report["generation"] == generation).then_some(())
+        report["standing"] == "voting" && report["generation"] == generation
     })
     .await;
 }
@@ -99,8 +99,8 @@ async fn a_node_is_not_filled_while_another_is_away() {
     cluster.stores[0].lose_disk();
     cluster.stores[1].stop().await;
     cluster.stores[0].start_again().await;
-    eventually("the lost disk is seen", || async {
-        (cluster.report_of(0).await["standing"] == "filling").then_some(())
+    until("the lost disk is seen", async || {
+        cluster.report_of(0).await["standing"] == "filling"
     })
     .await;
     // Node 2 alone holds what was acknowledged, and nobody may say of any key that it is not there.

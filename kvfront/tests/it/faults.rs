@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::stand_in::{Mood, StandIn};
-use crate::support::{Client, Cluster, DEADLINE, eventually};
+use crate::support::{Client, Cluster, DEADLINE, eventually, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
@@ -40,10 +40,7 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
     }
     assert_eq!(client.get("/health").await.0, 200);
     two.set(Mood::Well);
-    eventually("ready", || async {
-        (client.get("/ready").await.0 == 200).then_some(())
-    })
-    .await;
+    client.until_ready().await;
     client.put("x", json!(1)).await;
     assert_eq!(client.value("x").await, Some(json!(1)));
 }
@@ -61,10 +58,7 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
             assert_eq!(client.value(&format!("k{n}")).await, Some(json!(i)));
         }
         node.set(Mood::Well);
-        eventually("all up", || async {
-            (client.get("/cluster").await.1["up"] == 3).then_some(())
-        })
-        .await;
+        until("all up", async || client.get("/cluster").await.1["up"] == 3).await;
     }
     nodes[0].set(Mood::Silent);
     nodes[1].set(Mood::Silent);
@@ -81,10 +75,7 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
         "{answer}"
     );
     nodes[1].set(Mood::Well);
-    eventually("served again", || async {
-        (client.get("/kv/k0").await.0 == 200).then_some(())
-    })
-    .await;
+    until("served again", async || client.get("/kv/k0").await.0 == 200).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -163,7 +154,7 @@ async fn a_kvfront_whose_clock_is_refused_says_so_at_once_and_serves_again() {
     let (status, answer) = client.get("/kv/k").await;
     assert_eq!(status, 503, "{answer}");
     nodes[0].set(Mood::Well);
-    eventually("served again", || async { (put().await.0 == 200).then_some(()) }).await;
+    until("served again", async || put().await.0 == 200).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -172,7 +163,7 @@ async fn a_clock_far_ahead_is_refused_and_shown() {
     let client = Client::ready(&addrs, &[]).await;
     nodes[0].set(Mood::Ahead);
     client.put("k", json!(1)).await;
-    eventually("the skew is shown", || async {
+    until("the skew is shown", async || {
         client.put("k", json!(1)).await;
         let (_, report) = client.get("/cluster").await;
         let node = report["nodes"]
@@ -182,14 +173,14 @@ async fn a_clock_far_ahead_is_refused_and_shown() {
             .find(|n| n["url"] == format!("http://{}", addrs[0]))
             .unwrap();
         let shown = node["clock_ahead_ms"].as_i64().is_some_and(|ahead| ahead > 50_000);
-        (shown && node["error"].as_str().is_some_and(|e| e.contains("clock skew"))).then_some(())
+        shown && node["error"].as_str().is_some_and(|e| e.contains("clock skew"))
     })
     .await;
     nodes[1].set(Mood::Ahead);
-    eventually("503 that says why", || async {
+    until("503 that says why", async || {
         let (status, answer) = client.get("/kv/k").await;
         // On a machine that stalled, it may also be that no node answered.
-        (status == 503 && answer["detail"].as_str().unwrap().contains("skew")).then_some(())
+        status == 503 && answer["detail"].as_str().unwrap().contains("skew")
     })
     .await;
 }
@@ -203,10 +194,7 @@ async fn broken_nodes_are_no_answer() {
         client.put(&format!("k{n}"), json!(n)).await;
         assert_eq!(client.value(&format!("k{n}")).await, Some(json!(n)));
     }
-    eventually("it is suspected", || async {
-        (client.get("/cluster").await.1["up"] == 2).then_some(())
-    })
-    .await;
+    until("it is suspected", async || client.get("/cluster").await.1["up"] == 2).await;
     assert_eq!(client.get("/kv?prefix=k").await.1["items"].as_array().unwrap().len(), 6);
     assert_eq!(client.get("/ready").await.0, 200, "a quorum is there");
 }
@@ -262,11 +250,8 @@ async fn an_operation_ends_though_its_client_hangs_up() {
         body.len()
     );
     stream.write_all(request.as_bytes()).await.unwrap();
-    eventually("it is under way", || async {
-        nodes
-            .iter()
-            .any(|node| node.was_asked_about(&Key::data("k")))
-            .then_some(())
+    until("it is under way", async || {
+        nodes.iter().any(|node| node.was_asked_about(&Key::data("k")))
     })
     .await;
     // A swap takes two rounds, and the nodes have not answered the first when kvfront lets go of the connection.
@@ -275,10 +260,7 @@ async fn an_operation_ends_though_its_client_hangs_up() {
     let _ = stream.read_to_end(&mut answer).await;
     assert!(answer.is_empty(), "{}", String::from_utf8_lossy(&answer));
     nodes.iter().for_each(|node| node.set(Mood::Well));
-    eventually("it is done", || async {
-        (client.value("k").await == Some(json!(1))).then_some(())
-    })
-    .await;
+    until("it is done", async || client.value("k").await == Some(json!(1))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -292,9 +274,9 @@ async fn with_rf_1_and_with_five_nodes() {
     for n in 0..10 {
         let key = format!("k{n}");
         assert_eq!(five.client.put(&key, json!(n)).await["rf"], 3);
-        eventually("three copies", || async {
+        until("three copies", async || {
             let copies = five.copies(&key).await.into_iter().flatten().count();
-            (copies == 3).then_some(())
+            copies == 3
         })
         .await;
     }
@@ -312,10 +294,10 @@ async fn a_wrong_clock_of_its_own_is_told_apart_from_sick_nodes() {
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     let says = async |text: &str| {
-        eventually(text, || async {
+        until(text, async || {
             client.get("/kv/k").await;
             let (status, ready) = client.get("/ready").await;
-            (status == 503 && ready.to_string().contains(text)).then_some(())
+            status == 503 && ready.to_string().contains(text)
         })
         .await;
     };
@@ -334,8 +316,5 @@ async fn a_wrong_clock_of_its_own_is_told_apart_from_sick_nodes() {
     for node in &nodes {
         node.set(Mood::Well);
     }
-    eventually("ready again", || async {
-        (client.get("/ready").await.0 == 200).then_some(())
-    })
-    .await;
+    client.until_ready().await;
 }

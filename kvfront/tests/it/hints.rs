@@ -4,7 +4,15 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::support::{Client, Cluster, eventually, metric};
+use crate::support::{Client, Cluster, eventually, metric, until};
+
+async fn hints_are_delivered(cluster: &Cluster) {
+    until("all are up and no hint is left", async || {
+        let (_, report) = cluster.client.get("/cluster").await;
+        report["hints_waiting"] == 0 && report["up"] == 3
+    })
+    .await;
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_home_that_was_away_gets_what_it_missed() {
@@ -46,11 +54,7 @@ async fn a_home_that_was_away_gets_what_it_missed() {
     })
     .await;
     assert!(back.elapsed() < Duration::from_secs(5), "{:?}", back.elapsed());
-    eventually("no hint is left", || async {
-        let (_, report) = cluster.client.get("/cluster").await;
-        (report["hints_waiting"] == 0 && report["up"] == 3).then_some(())
-    })
-    .await;
+    hints_are_delivered(&cluster).await;
     for key in &keys {
         assert_eq!(cluster.client.value(key).await, Some(json!("meanwhile")));
     }
@@ -71,11 +75,7 @@ async fn what_was_deleted_meanwhile_stays_deleted() {
             assert_eq!(cluster.client.delete(&format!("/kv/{key}")).await.0, 200);
         }
         cluster.stores[away].start_again().await;
-        eventually("all are up and no hint is left", || async {
-            let (_, report) = cluster.client.get("/cluster").await;
-            (report["hints_waiting"] == 0 && report["up"] == 3).then_some(())
-        })
-        .await;
+        hints_are_delivered(&cluster).await;
         for key in &keys[..away * 4 + 4] {
             assert_eq!(cluster.client.value(key).await, None, "{key}");
         }
@@ -105,11 +105,7 @@ async fn changes_go_on_while_any_one_node_is_away() {
             .await;
         assert_eq!(lock["ok"], true, "{lock}");
         cluster.stores[away].start_again().await;
-        eventually("it is back", || async {
-            let (_, report) = cluster.client.get("/cluster").await;
-            (report["hints_waiting"] == 0 && report["up"] == 3).then_some(())
-        })
-        .await;
+        hints_are_delivered(&cluster).await;
     }
     assert_eq!(cluster.client.value("cas").await, Some(json!(n)));
 }
@@ -160,13 +156,13 @@ async fn a_keys_journey_is_told_while_a_home_is_away_and_after() {
         "{away}"
     );
     assert_eq!(spare["hint_for"], names[0].as_str(), "{away}");
-    eventually("a node that stays silent is called down", || async {
-        (cluster.report_of(home).await["state"] == "down").then_some(())
+    until("a node that stays silent is called down", async || {
+        cluster.report_of(home).await["state"] == "down"
     })
     .await;
 
     cluster.stores[home].start_again().await;
-    eventually("both homes hold it, and the hint is gone", || async {
+    until("both homes hold it, and the hint is gone", async || {
         let (_, back) = cluster.client.get(path).await;
         let has: Vec<_> = back["nodes"]
             .as_array()
@@ -174,7 +170,7 @@ async fn a_keys_journey_is_told_while_a_home_is_away_and_after() {
             .iter()
             .map(|copy| copy["has"].clone())
             .collect();
-        (has == ["newest", "newest", "absent"] && back["nodes"][2]["hint_for"].is_null()).then_some(())
+        has == ["newest", "newest", "absent"] && back["nodes"][2]["hint_for"].is_null()
     })
     .await;
     assert_eq!(cluster.client.delete(&format!("/kv/{}", "drone:7%2Fx")).await.0, 200);

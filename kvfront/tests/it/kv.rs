@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use crate::support::{Client, Cluster, eventually};
+use crate::support::{Client, Cluster, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_lives_on_exactly_its_two_homes() {
@@ -20,13 +20,12 @@ async fn a_key_lives_on_exactly_its_two_homes() {
         let key = format!("delivery:{i}");
         let homes = cluster.list_of(&key);
         let homes = &homes[..2];
-        eventually("two copies", || async {
+        until("two copies", async || {
             let copies = cluster.copies(&key).await;
-            let right = copies
+            copies
                 .iter()
                 .enumerate()
-                .all(|(node, copy)| copy.is_some() == homes.contains(&node));
-            right.then_some(())
+                .all(|(node, copy)| copy.is_some() == homes.contains(&node))
         })
         .await;
     }
@@ -336,10 +335,7 @@ async fn deletes_and_times_to_live(cluster: Cluster) {
 
     assert_eq!(client.put_raw("/kv/t", "{\"value\":1,\"ttl_sec\":0.3}").await.0, 200);
     assert_eq!(client.value("t").await, Some(json!(1)));
-    eventually("the value ends", || async {
-        client.value("t").await.is_none().then_some(())
-    })
-    .await;
+    until("the value ends", async || client.value("t").await.is_none()).await;
     assert_eq!(
         client.cas(json!({ "key": "t", "version": null, "new": 2 })).await.1["ok"],
         true

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use register::Standing;
 use serde_json::json;
 
-use crate::support::{Client, Cluster, eventually};
+use crate::support::{Client, Cluster, eventually, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_start_takes_one_missing_node_as_it_comes() {
@@ -48,18 +48,15 @@ async fn one_node_alone_is_not_set_up_and_says_so() {
     })
     .await;
     assert!(detail.contains(&cluster.stores[0].addr.to_string()), "{detail}");
-    eventually("so does its readiness", || async {
+    until("so does its readiness", async || {
         let (status, ready) = client.get("/ready").await;
         assert_eq!(status, 503);
         let membership = ready["checks"]["membership"].to_string();
-        membership.contains("being set up").then_some(())
+        membership.contains("being set up")
     })
     .await;
     cluster.stores[1].start_again().await;
-    eventually("two are enough", || async {
-        (client.get("/ready").await.0 == 200).then_some(())
-    })
-    .await;
+    client.until_ready().await;
     assert_eq!(client.value("k").await, Some(json!(1)));
 }
 
@@ -70,18 +67,17 @@ async fn nodes_remember_each_other_and_how_far_they_got() {
         cluster.client.put(&format!("k{n}"), json!(n)).await;
     }
     let epoch = cluster.ring().epoch();
-    eventually("every commit is remembered by two others", || async {
+    until("every commit is remembered by two others", async || {
         let mut statuses = Vec::new();
         for store in &cluster.stores {
             statuses.push((format!("http://{}", store.addr), store.status(epoch).await));
         }
-        let remembered = statuses.iter().all(|(name, status)| {
+        statuses.iter().all(|(name, status)| {
             assert_eq!((status.standing, status.epoch), (Standing::Voting, Some(epoch)));
             let peers = statuses.iter().flat_map(|(_, other)| &other.peers);
             let mut of_this = peers.filter(|peer| *peer.name == **name && peer.incarnation == status.incarnation);
             of_this.clone().count() == 2 && of_this.all(|peer| peer.commit == status.commit)
-        });
-        remembered.then_some(())
+        })
     })
     .await;
 }
@@ -91,13 +87,13 @@ async fn another_ring_is_refused_and_told() {
     let cluster = Cluster::start().await;
     cluster.client.put("k", json!(1)).await;
     let other = Client::start(&cluster.addrs(), &["--rf", "1"]).await;
-    eventually("it says that its ring is another", || async {
+    until("it says that its ring is another", async || {
         let (status, ready) = other.get("/ready").await;
         let (kv_status, answer) = other.get("/kv/k").await;
         assert_eq!((status, kv_status), (503, 503));
         let told = |text: String| text.contains("the node refuses us") && text.contains("ring");
         let (_, report) = other.get("/cluster").await;
-        (told(ready.to_string()) && told(answer.to_string()) && told(report.to_string())).then_some(())
+        told(ready.to_string()) && told(answer.to_string()) && told(report.to_string())
     })
     .await;
     assert_eq!(cluster.client.value("k").await, Some(json!(1)), "the others go on");

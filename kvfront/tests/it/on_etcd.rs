@@ -6,7 +6,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Client, Cluster, DEADLINE, eventually, metric};
+use crate::support::{Answer, Client, Cluster, DEADLINE, metric, until};
 
 /// Blanks what differs between any two runs.
 fn blank(value: &mut Value) {
@@ -128,10 +128,7 @@ async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
         "{refusal}"
     );
     assert_eq!(client.value("k").await.unwrap()[0], written);
-    eventually("the alarm shows", || async {
-        (metric(client, "etcd_alarm").await == 1).then_some(())
-    })
-    .await;
+    until("the alarm shows", async || metric(client, "etcd_alarm").await == 1).await;
     assert!(metric(client, "etcd_db_bytes").await > metric(client, "etcd_quota_bytes").await / 2);
     let (_, report) = client.get("/cluster").await;
     assert_eq!(
@@ -147,10 +144,7 @@ async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
         etcd.control(step).unwrap();
     }
     client.put("k", json!("again")).await;
-    eventually("the alarm has gone", || async {
-        (metric(client, "etcd_alarm").await == 0).then_some(())
-    })
-    .await;
+    until("the alarm has gone", async || metric(client, "etcd_alarm").await == 0).await;
 }
 
 /// One member with the user `kv`, who may use the namespace `own`.
@@ -195,8 +189,8 @@ async fn watchers_share_one_log_in_also_after_a_restart() {
             etcd.members[0].kill();
             etcd.spawn(&[]);
         }
-        eventually("a put succeeds", || async {
-            (client.put_raw(&format!("/kv/{key}"), r#"{"value":1}"#).await.0 == 200).then_some(())
+        until("a put succeeds", async || {
+            client.put_raw(&format!("/kv/{key}"), r#"{"value":1}"#).await.0 == 200
         })
         .await;
         for watcher in &mut watchers {
@@ -254,8 +248,8 @@ async fn a_user_needs_rights_only_for_its_namespace() {
     };
     let client = front("own", "secret").await;
     client.put("k", json!(1)).await;
-    eventually("its member counts as up", || async {
-        (client.get("/cluster").await.1["up"] == 1).then_some(())
+    until("its member counts as up", async || {
+        client.get("/cluster").await.1["up"] == 1
     })
     .await;
     // This ends the user's tokens.

@@ -3,7 +3,7 @@
 use register::Key;
 use serde_json::json;
 
-use crate::support::{Cluster, eventually, metric};
+use crate::support::{Cluster, eventually, metric, until};
 
 /// Compares almost at once, and collects nothing meanwhile.
 const QUICKLY: [&str; 2] = ["--repair-every-sec", "0.3"];
@@ -80,9 +80,9 @@ async fn while_a_node_is_away_nothing_is_judged() {
     let repair = async || cluster.client.get("/cluster").await.1["repair"].clone();
     // One comparison may have begun before.
     let passes = repair().await["passes"].as_u64().unwrap() + 2;
-    eventually("nothing could be compared", || async {
+    until("nothing could be compared", async || {
         let repair = repair().await;
-        (repair["passes"].as_u64() >= Some(passes) && repair["partitions_compared"] == 0).then_some(())
+        repair["passes"].as_u64() >= Some(passes) && repair["partitions_compared"] == 0
     })
     .await;
     cluster.stores[2].start_again().await;
@@ -111,9 +111,9 @@ async fn copies_on_nodes_outside_of_the_list_go_unless_nobody_else_has_them() {
         cluster.stores[store].start_again().await;
     }
     alike(&cluster, &keys, |n| json!(n)).await;
-    eventually("what is left is told", || async {
+    until("what is left is told", async || {
         let (_, report) = cluster.client.get("/cluster").await;
-        (report["repair"]["strays"] == 1).then_some(())
+        report["repair"]["strays"] == 1
     })
     .await;
     assert!(cluster.copies(&lone).await[1].is_some(), "it may be all that is left");

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{Cluster, eventually};
+use crate::support::{Cluster, until};
 
 /// With one copy of each key, an old copy of a disk cannot be filled from anywhere. It counts as it is: dropping what it still holds would
 /// only lose more.
@@ -24,10 +24,7 @@ async fn an_old_copy_of_what_nobody_else_holds_is_kept() {
     cluster.stores[2].lose_disk();
     cluster.stores[2].put_back(&copy);
     cluster.stores[2].start_again().await;
-    eventually("it votes", || async {
-        (cluster.report_of(2).await["standing"] == "voting").then_some(())
-    })
-    .await;
+    until("it votes", async || cluster.report_of(2).await["standing"] == "voting").await;
     let mut values = Vec::new();
     for key in &keys {
         values.push(cluster.client.value(key).await);
@@ -52,9 +49,9 @@ async fn two_of_five_nodes_that_lost_their_disks_are_both_filled() {
         cluster.stores[store].start_again().await;
     }
     for store in [0, 1] {
-        eventually("it is filled and votes", || async {
+        until("it is filled and votes", async || {
             let report = cluster.report_of(store).await;
-            (report["standing"] == "voting" && report["generation"] == 2).then_some(())
+            report["standing"] == "voting" && report["generation"] == 2
         })
         .await;
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
 
-use crate::support::{Client, Cluster, eventually};
+use crate::support::{Client, Cluster, until};
 
 /// All keys of a scan, page by page.
 async fn scan_all(client: &Client, query: &str) -> Vec<(String, Value)> {
@@ -80,9 +80,9 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
     );
     cluster.start_node(0).await;
     cluster.start_node(1).await;
-    eventually("complete again", || async {
+    until("complete again", async || {
         let (status, _) = client.get("/kv?prefix=s%3A").await;
-        (status == 200).then_some(())
+        status == 200
     })
     .await;
     assert_eq!(

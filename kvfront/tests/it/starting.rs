@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::stand_in::{Mood, StandIn};
-use crate::support::{Client, Cluster, eventually};
+use crate::support::{Client, Cluster, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_of_every_kind_wait_for_a_new_cluster() {
@@ -62,8 +62,5 @@ async fn a_cluster_that_does_not_get_ready_is_told_at_the_deadline() {
     );
     assert_eq!(said("MAX_CONCURRENT_OPS"), 1, "waiting takes room: {answers:?}");
     nodes.iter().for_each(|node| node.set(Mood::Well));
-    eventually("served", || async {
-        (client.get("/kv/k").await.0 == 404).then_some(())
-    })
-    .await;
+    until("served", async || client.get("/kv/k").await.0 == 404).await;
 }

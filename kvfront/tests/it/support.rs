@@ -59,6 +59,11 @@ pub(crate) async fn eventually<T, Fut: Future<Output = Option<T>>>(
     }
 }
 
+/// Polls until the condition holds.
+pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+    eventually(what, || async { holds().await.then_some(()) }).await;
+}
+
 pub(crate) async fn listen(addr: SocketAddr) -> TcpListener {
     let deadline = Instant::now() + DEADLINE;
     loop {
@@ -312,7 +317,7 @@ impl Client {
     }
 
     pub(crate) async fn until_ready(&self) {
-        eventually("ready", || async { (self.get("/ready").await.0 == 200).then_some(()) }).await;
+        until("ready", async || self.get("/ready").await.0 == 200).await;
     }
 
     pub(crate) async fn send(&self, request: reqwest::RequestBuilder) -> Answer {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::support::{Client, Cluster, DEADLINE, eventually, metric};
+use crate::support::{Client, Cluster, DEADLINE, eventually, metric, until};
 
 /// Watchers that a kvfront serves at a time.
 const WATCHERS_MAX: u64 = 64;
@@ -153,10 +153,7 @@ async fn changes_of_the_prefix_come_in_order_and_locks_do_not(cluster: Cluster) 
         .put_raw("/kv/w:ttl", json!({"value": 1, "ttl_sec": 0.2}).to_string())
         .await;
     assert_eq!(events.change().await.data["value"], 1);
-    eventually("it has ended", || async {
-        client.value("w:ttl").await.is_none().then_some(())
-    })
-    .await;
+    until("it has ended", async || client.value("w:ttl").await.is_none()).await;
     let ended = events.change().await;
     assert_eq!(
         (&ended.data["deleted"], &ended.data["value"]),
@@ -174,9 +171,9 @@ async fn no_change_is_missed_while_nodes_stop_and_come_back(mut cluster: Cluster
         }
         seen.extend(events.until_all((16..20).map(|n| json!([stopped, n]))).await);
         cluster.start_node(stopped).await;
-        eventually("it votes again", || async {
+        until("it votes again", async || {
             let (_, report) = cluster.client.get("/cluster").await;
-            (report["up"] == 3 && report.to_string().matches("voting").count() >= 3).then_some(())
+            report["up"] == 3 && report.to_string().matches("voting").count() >= 3
         })
         .await;
     }
@@ -249,8 +246,8 @@ async fn when_all_nodes_have_forgotten_the_newest_is_told_or_a_gap() {
             break;
         }
     }
-    eventually("the nodes vote again", || async {
-        (client.put_raw("/kv/k", "{\"value\":2}").await.0 == 200).then_some(())
+    until("the nodes vote again", async || {
+        client.put_raw("/kv/k", "{\"value\":2}").await.0 == 200
     })
     .await;
     events.until(&json!(2)).await;
@@ -309,8 +306,8 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
         "nobody waited for the reader"
     );
     drop(never_read);
-    eventually("the reader that left without reading is counted", || async {
-        (metric(client, "watchers_dropped_total").await == 1).then_some(())
+    until("the reader that left without reading is counted", async || {
+        metric(client, "watchers_dropped_total").await == 1
     })
     .await;
 }
@@ -328,10 +325,7 @@ async fn watchers_and_what_they_are_told_are_counted(cluster: Cluster) {
     assert!(metric(client, "watch_events_total{kind=\"position\"}").await > 0);
     assert_eq!(metric(client, "watch_gaps_total").await, 0);
     drop(events);
-    eventually("the watcher has gone", || async {
-        (metric(client, "watchers ").await == 0).then_some(())
-    })
-    .await;
+    until("the watcher has gone", async || metric(client, "watchers ").await == 0).await;
 
     let mut open = Vec::new();
     for _ in 0..WATCHERS_MAX {
