@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
-use crate::process::{program, wait_until, wait_until_blocking};
+use crate::process::{KillOnDrop, program, wait_until};
 use crate::system::send;
 
 /// The longest wait for anything. It only ends a test that has failed.
@@ -21,7 +21,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The one process, on free ports.
 pub(crate) struct Installation {
-    child: Child,
+    child: KillOnDrop,
     data: PathBuf,
     settings: Vec<(String, String)>,
     /// Its output until it was up.
@@ -54,7 +54,7 @@ impl Installation {
         forward(child.stdout.take().expect("piped"), sender.clone());
         forward(child.stderr.take().expect("piped"), sender);
         let mut installation = Self {
-            child,
+            child: KillOnDrop(child),
             data: data.to_owned(),
             settings: settings
                 .iter()
@@ -207,19 +207,7 @@ impl Installation {
 
     /// Ends it with Ctrl-C.
     pub(crate) fn stop(mut self) {
-        let pid = self.child.id().to_string();
-        Command::new("kill").args(["-INT", &pid]).status().expect("kill");
-        wait_until_blocking(TIMEOUT, "Ctrl-C ends it", || {
-            matches!(self.child.try_wait(), Ok(Some(_)))
-        });
-        assert!(self.child.wait().expect("it has ended").success());
-    }
-}
-
-impl Drop for Installation {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.interrupt(TIMEOUT);
     }
 }
 

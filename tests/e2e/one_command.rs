@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::process::{program, wait_until_blocking};
+use crate::process::{KillOnDrop, program, wait_until_blocking};
 use crate::system::{all_delivered, body, client, delivery, id_of, order, send, turn};
 
 /// The page must answer within this time after the start.
@@ -19,7 +19,7 @@ const UP_WITHIN: Duration = Duration::from_secs(5);
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 
 pub(crate) struct Up {
-    child: Child,
+    child: KillOnDrop,
     pub(crate) lb: String,
     lines: mpsc::Receiver<String>,
     up_after: Duration,
@@ -48,7 +48,7 @@ impl Up {
             }
         };
         Self {
-            child,
+            child: KillOnDrop(child),
             lb,
             lines,
             up_after: begun.elapsed(),
@@ -56,22 +56,7 @@ impl Up {
     }
 
     pub(crate) fn stop(&mut self) -> Duration {
-        let begun = Instant::now();
-        let pid = self.child.id().to_string();
-        Command::new("kill").args(["-INT", &pid]).status().expect("kill");
-        wait_until_blocking(STOP_WITHIN, "Ctrl-C ends everything", || {
-            matches!(self.child.try_wait(), Ok(Some(_)))
-        });
-        let status = self.child.wait().expect("it has ended");
-        assert!(status.success(), "{status}");
-        begun.elapsed()
-    }
-}
-
-impl Drop for Up {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.interrupt(STOP_WITHIN)
     }
 }
 

@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::str::FromStr;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -44,6 +45,53 @@ pub(crate) async fn dronedispatch(words: &[&str]) -> Result<String, String> {
     if output.status.success() { Ok(text) } else { Err(text) }
 }
 
+/// A number from the environment.
+pub(crate) fn setting<T: FromStr>(name: &str, default: T) -> T {
+    match std::env::var(name) {
+        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name}={text:?} is no number")),
+        Err(_) => default,
+    }
+}
+
+/// A child process that is killed when it is dropped.
+#[derive(Debug)]
+pub(crate) struct KillOnDrop(pub(crate) Child);
+
+impl KillOnDrop {
+    fn kill(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+
+    fn signal(&self, name: &str) {
+        let pid = self.0.id().to_string();
+        let status = Command::new("kill").args([&format!("-{name}"), pid.as_str()]).status();
+        assert!(status.is_ok_and(|status| status.success()), "kill -{name} {pid}");
+    }
+
+    /// Sends a signal and waits for the end. Returns how long that took; fails with `what` if it takes too long.
+    fn stop_with(&mut self, signal: &str, within: Duration, what: &str) -> Duration {
+        let begun = Instant::now();
+        self.signal(signal);
+        wait_until_blocking(within, what, || matches!(self.0.try_wait(), Ok(Some(_))));
+        begun.elapsed()
+    }
+
+    /// Sends Ctrl-C and waits for a successful exit. Returns how long that took.
+    pub(crate) fn interrupt(&mut self, within: Duration) -> Duration {
+        let took = self.stop_with("INT", within, "Ctrl-C ends it");
+        let status = self.0.wait().expect("it has ended");
+        assert!(status.success(), "{status}");
+        took
+    }
+}
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
 /// A program that runs or has been killed. Dropping it kills the process.
 #[derive(Debug)]
 pub(crate) struct Process {
@@ -51,7 +99,7 @@ pub(crate) struct Process {
     settings: Vec<(String, String)>,
     /// The address it listens on. It stays the same after a restart.
     pub(crate) addr: Option<SocketAddr>,
-    child: Child,
+    child: KillOnDrop,
 }
 
 impl Process {
@@ -104,30 +152,23 @@ impl Process {
 
     /// Sends SIGKILL, so the program cannot clean up or flush.
     pub(crate) fn kill(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.kill();
     }
 
     /// Sends SIGTERM and waits for the end. Returns how long that took; fails if it takes too long.
     pub(crate) fn stop(&mut self) -> Duration {
-        let begun = Instant::now();
-        self.signal("TERM");
-        wait_until_blocking(STOP_WITHIN, &format!("{} ends after SIGTERM", self.name), || {
-            matches!(self.child.try_wait(), Ok(Some(_)))
-        });
-        begun.elapsed()
+        let what = format!("{} ends after SIGTERM", self.name);
+        self.child.stop_with("TERM", STOP_WITHIN, &what)
     }
 
     /// Sends a signal by its name, like `kill -NAME`.
     pub(crate) fn signal(&self, name: &str) {
-        let pid = self.child.id().to_string();
-        let status = Command::new("kill").args([&format!("-{name}"), pid.as_str()]).status();
-        assert!(status.is_ok_and(|status| status.success()), "kill -{name} {pid}");
+        self.child.signal(name);
     }
 
     /// Physical memory in use, in KiB.
     pub(crate) fn memory_kib(&self) -> u64 {
-        let path = format!("/proc/{}/status", self.child.id());
+        let path = format!("/proc/{}/status", self.child.0.id());
         let status = std::fs::read_to_string(&path).expect("it runs, on Linux");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let number = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
@@ -149,7 +190,7 @@ impl Process {
     /// Reads standard error until the program reports its address. The rest goes to the output of the test.
     fn announced(&mut self) -> SocketAddr {
         let (tell, told) = mpsc::channel();
-        let lines = BufReader::new(self.child.stderr.take().expect("piped")).lines();
+        let lines = BufReader::new(self.child.0.stderr.take().expect("piped")).lines();
         let name = self.name.clone();
         thread::spawn(move || {
             for line in lines.map_while(Result::ok) {
@@ -166,19 +207,13 @@ impl Process {
     }
 
     fn drain(&mut self) {
-        let lines = BufReader::new(self.child.stderr.take().expect("piped")).lines();
+        let lines = BufReader::new(self.child.0.stderr.take().expect("piped")).lines();
         let name = self.name.clone();
         thread::spawn(move || lines.map_while(Result::ok).for_each(|line| show(&name, &line)));
     }
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-fn spawn(name: &str, settings: &[(String, String)], listen: Option<&str>) -> Child {
+fn spawn(name: &str, settings: &[(String, String)], listen: Option<&str>) -> KillOnDrop {
     let mut command = Command::new(program(name));
     command
         .env("LOG", "warn")
@@ -191,7 +226,7 @@ fn spawn(name: &str, settings: &[(String, String)], listen: Option<&str>) -> Chi
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn();
-    child.unwrap_or_else(|error| panic!("cannot start {name}: {error}"))
+    KillOnDrop(child.unwrap_or_else(|error| panic!("cannot start {name}: {error}")))
 }
 
 /// Waits for a condition. Fails with `what` if it does not become true in time.

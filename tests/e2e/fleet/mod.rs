@@ -24,7 +24,6 @@ mod picture;
 mod watcher;
 
 use std::collections::BTreeMap;
-use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use bus::testing::Broker;
@@ -34,7 +33,7 @@ use reqwest::Client;
 use self::customers::{Customers, Order};
 use self::faults::{Faults, Victims};
 use self::watcher::Watcher;
-use crate::process::Patience;
+use crate::process::{Patience, setting};
 use crate::system::{Options, System, broker, turn};
 
 /// Environment variable: for how many seconds orders are sent and programs are killed.
@@ -172,14 +171,6 @@ fn fates(orders: &[Order], watcher: &Watcher) -> BTreeMap<String, u32> {
 fn listed(counts: &BTreeMap<String, u32>) -> String {
     let counts: Vec<_> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
     counts.join(", ")
-}
-
-/// A number from the environment.
-fn setting<T: FromStr>(name: &str, default: T) -> T {
-    match std::env::var(name) {
-        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name}={text:?} is no number")),
-        Err(_) => default,
-    }
 }
 
 /// Prints information that is not a failure.

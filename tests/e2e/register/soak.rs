@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
@@ -12,6 +11,7 @@ use super::cluster::STORES;
 use super::proxy::Wire;
 use super::syncs::{self, FailingSyncs};
 use super::{ANSWERED_AGAIN_WITHIN, Scene, report};
+use crate::process::setting;
 
 /// Environment variable: length of the soak in seconds.
 pub(crate) const SOAK_SEC: &str = "SOAK_SEC";
@@ -174,13 +174,5 @@ fn relieve(scene: &mut Scene, fault: Fault, node: usize, rng: &mut StdRng) {
         // These faults end by themselves, or the next process continues with what is there.
         Fault::Failing if rng.random() => scene.cluster.start_store(node),
         Fault::Failing => {}
-    }
-}
-
-/// A number from the environment.
-fn setting<T: FromStr>(name: &str, default: T) -> T {
-    match std::env::var(name) {
-        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name}={text:?} is no number")),
-        Err(_) => default,
     }
 }
