@@ -2,17 +2,10 @@
 
 use dispatch_sim::world::{self, Failure, Settings, Trip};
 use dispatch_sim::{
-    Bounds, Charger, Classes, Demand, Doors, Energy, Greedy, Matching, Optimal, Order, Point, Policy, Reference,
-    Report, Straight,
+    Bounds, Charger, Classes, Demand, Doors, Energy, Greedy, Optimal, Order, Point, Policy, Reference, Report, Straight,
 };
 
-fn policies() -> [(&'static str, Box<dyn Policy>); 3] {
-    [
-        ("greedy", Box::new(Greedy)),
-        ("matching", Box::<Matching>::default()),
-        ("optimal", Box::<Optimal>::default()),
-    ]
-}
+use crate::worlds::{few, policies};
 
 /// Four chargers in a square of 20 km.
 fn energy(slots: usize, per_km_pct: f64) -> Energy {
@@ -63,13 +56,6 @@ fn with_energy(policy: &dyn Policy, reference: &Reference, energy: &Energy) -> (
         ..Settings::plain(reference.km_per_min(), &demand)
     };
     world::run(policy, &orders, &starts, &settings).unwrap_or_else(|failure| panic!("{failure}"))
-}
-
-fn few(drones: usize, utilisation: f64, orders: usize) -> Reference {
-    Reference {
-        orders,
-        ..Reference::new(drones, utilisation, 7)
-    }
 }
 
 /// No battery runs out and every order arrives, with any policy, number of slots and load.

@@ -26,14 +26,14 @@ fn play(policy: &dyn Policy, reference: &Reference) -> (Report, Vec<Trip>) {
     play_with(policy, reference, 0.0, &AllFit).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
-fn few(drones: usize, utilisation: f64, orders: usize) -> Reference {
+pub(crate) fn few(drones: usize, utilisation: f64, orders: usize) -> Reference {
     Reference {
         orders,
         ..Reference::new(drones, utilisation, 7)
     }
 }
 
-fn all() -> [(&'static str, Box<dyn Policy>); 3] {
+pub(crate) fn policies() -> [(&'static str, Box<dyn Policy>); 3] {
     [
         ("greedy", Box::new(Greedy)),
         ("matching", Box::<Matching>::default()),
@@ -45,7 +45,7 @@ fn all() -> [(&'static str, Box<dyn Policy>); 3] {
 #[test]
 fn every_order_is_delivered_once_and_no_drone_has_two() {
     for every_min in [0.0, 0.1] {
-        for (name, policy) in all() {
+        for (name, policy) in policies() {
             let reference = few(18, 0.95, 1_000);
             let (orders, starts) = reference.draw();
             let (_, trips) = play_with(policy.as_ref(), &reference, every_min, &AllFit).unwrap();
@@ -78,7 +78,7 @@ fn every_order_is_delivered_once_and_no_drone_has_two() {
 
 #[test]
 fn a_seed_says_it_all() {
-    for (name, policy) in all() {
+    for (name, policy) in policies() {
         let reference = few(18, 0.7, 500);
         assert_eq!(
             play(policy.as_ref(), &reference),
@@ -100,7 +100,7 @@ fn no_policy_beats_the_bounds() {
         let reference = few(drones, utilisation, 600);
         let (orders, _) = reference.draw();
         let bounds = Bounds::new(&orders, drones, reference.km_per_min());
-        for (name, policy) in all() {
+        for (name, policy) in policies() {
             let mean = play(policy.as_ref(), &reference).0.to_deliver.mean;
             assert!(
                 mean >= bounds.direct_min && mean >= bounds.fast_machine_min,
@@ -163,7 +163,7 @@ fn same_parity(order: &Order, drone: &Drone) -> Option<f64> {
 
 #[test]
 fn who_must_not_does_not() {
-    for (name, policy) in all() {
+    for (name, policy) in policies() {
         let (_, trips) = play_with(policy.as_ref(), &few(18, 0.5, 500), 0.0, &same_parity).unwrap();
         let is_kept = |(id, trip): (usize, &Trip)| id % 2 == trip.drone % 2;
         assert!(trips.iter().enumerate().all(is_kept), "{name}");
