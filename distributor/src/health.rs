@@ -2,152 +2,77 @@
 
 use std::time::Duration;
 
+use clock::Timestamp;
+use distributor_api::DestinationId;
+use error::Result;
 use http::{HeaderMap, Method};
-use jobs::queue::{self, NewJob, Outcome, SettleError, Settled, resume, settle};
-use jobs::{DbError, Job, Priority, Transaction};
-use outbound::{Outbound, Request, SHORT_REPLY_BYTES};
-use requests::Refusal;
-use serde::{Deserialize, Serialize};
+use jobs::queue::{resume, settle};
+use jobs::{Job, Outcome, SettleError, Settled};
+use outbound::{Request, SHORT_REPLY_BYTES};
 
-use crate::destination::Destination;
+use crate::channels::Channels;
+use crate::operations::{Context, Storage};
+use crate::store::destinations;
 
-/// The kind of these jobs. Their body is the destination's id.
-pub(crate) const KIND: &str = "check";
-pub(crate) const INTERVAL_SEC: std::ops::RangeInclusive<u32> = 10..=86_400;
-pub(crate) const TIMEOUT_SEC: std::ops::RangeInclusive<u32> = 1..=60;
-
-/// Polls a URL. Any 2xx response means that the receiver is healthy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct HealthCheck {
-    endpoint: String,
-    #[serde(default = "usual_interval")]
-    interval_seconds: u32,
-    #[serde(default = "usual_timeout")]
-    timeout_seconds: u32,
-}
-
-fn usual_interval() -> u32 {
-    60
-}
-
-fn usual_timeout() -> u32 {
-    10
-}
+/// Pause after an error of the database.
+const DATABASE_PAUSE: Duration = Duration::from_secs(5);
 
 /// The result of a check, and the time of the next one.
 #[derive(Debug)]
-pub(crate) struct CheckResult {
-    /// None if no request was sent.
-    is_healthy: Option<bool>,
-    next_at: i64,
+pub(crate) struct Checked {
+    destination: DestinationId,
+    is_healthy: bool,
+    next_at: Timestamp,
 }
 
-impl CheckResult {
-    /// No result; the check runs again at `next_at`.
-    pub(crate) fn unknown(next_at: i64) -> Self {
-        Self {
-            is_healthy: None,
-            next_at,
-        }
-    }
-}
-
-impl HealthCheck {
-    pub(crate) fn check(&self, outbound: &Outbound) -> Result<(), Refusal> {
-        if let Err(error) = outbound.check(&self.endpoint) {
-            return Err(Refusal::invalid("health_check.endpoint", error.to_string()));
-        }
-        for (field, value, allowed) in [
-            ("interval_seconds", self.interval_seconds, INTERVAL_SEC),
-            ("timeout_seconds", self.timeout_seconds, TIMEOUT_SEC),
-        ] {
-            if !allowed.contains(&value) {
-                let issue = format!("{value}; expected {} to {}", allowed.start(), allowed.end());
-                return Err(Refusal::invalid(format!("health_check.{field}"), issue));
-            }
-        }
-        Ok(())
-    }
-
-    /// Runs the check once.
-    pub(crate) async fn ask(&self, outbound: &Outbound, now: i64) -> CheckResult {
-        let request = Request {
-            method: Method::GET,
-            url: &self.endpoint,
-            headers: HeaderMap::new(),
-            body: bytes::Bytes::new(),
-            timeout: Duration::from_secs(self.timeout_seconds.into()),
-            reply_max_bytes: SHORT_REPLY_BYTES,
-        };
-        let reply = outbound.send(request).await;
-        CheckResult {
-            is_healthy: Some(reply.is_ok_and(|reply| reply.status.is_success())),
-            next_at: now + i64::from(self.interval_seconds) * 1_000,
-        }
-    }
-}
-
-/// Schedules, reschedules or removes the check job of a destination.
-pub(crate) fn plan(tx: &mut dyn Transaction, destination: &Destination, now: i64) -> Result<(), DbError> {
-    let id = format!("check-{}", destination.id);
-    if destination.health_check.is_none() {
-        queue::delete(tx, &id)?;
-        return Ok(());
-    }
-    let job = NewJob {
-        id: &id,
-        kind: KIND,
-        body: &destination.id,
-        // Checks have their own lane, so they run while the destination's lane is paused.
-        lane: &id,
-        priority: Priority::Normal,
-        due_at: now,
-        expires_at: i64::MAX,
+/// Runs a destination's check once. If nothing was sent, the error is the job's outcome.
+pub(crate) async fn check(storage: &Storage, channels: &Channels, id: &DestinationId) -> Result<Checked, Outcome> {
+    let (now, destination) = (storage.clock.timestamp(), id.clone());
+    let found = storage.read(move |cx| {
+        let found = destinations::find(cx.tx, &destination)?;
+        let check = found.and_then(|found| Some((found.health_check?, found.creator)));
+        check
+            .map(|(check, creator)| Ok((cx.vault.open(&check)?, creator)))
+            .transpose()
+    });
+    let found = found.await.map_err(|error| {
+        tracing::warn!(destination = id.as_str(), %error, "a health check waits: its destination cannot be read");
+        Outcome::Later((now + DATABASE_PAUSE).as_millis())
+    })?;
+    let (check, creator) = found.ok_or(Outcome::Done)?;
+    let request = Request {
+        method: Method::GET,
+        url: &check.endpoint,
+        headers: HeaderMap::new(),
+        body: bytes::Bytes::new(),
+        timeout: Duration::from_secs(check.timeout_seconds.into()),
+        reply_max_bytes: SHORT_REPLY_BYTES,
     };
-    queue::enqueue_again(tx, &job)
+    let reply = channels.http_for(creator).send(request).await;
+    Ok(Checked {
+        destination: id.clone(),
+        is_healthy: reply.is_ok_and(|reply| reply.status.is_success()),
+        next_at: now + Duration::from_secs(check.interval_seconds.into()),
+    })
 }
 
-/// Records what a check has found. None: the destination has no check any more.
-pub(crate) fn record(
-    tx: &mut dyn Transaction,
-    job: &Job,
-    checked: Option<&CheckResult>,
-    now: i64,
-) -> Result<Settled, SettleError> {
-    let Some(checked) = checked else {
-        return settle(tx, job, &Outcome::Done, now);
-    };
-    let settled = settle(tx, job, &Outcome::Later(checked.next_at), now)?;
-    let Some(is_healthy) = checked.is_healthy else {
-        return Ok(settled);
-    };
-    let known = tx.query(
-        "SELECT is_healthy FROM destinations WHERE id = $1",
-        &[(&job.body).into()],
-    )?;
-    let was_healthy: Option<i64> = known.first().map_or(Ok(None), |row| row.get(0))?;
-    tx.execute(
-        "UPDATE destinations SET is_healthy = $2, checked_at = $3 WHERE id = $1",
-        &[(&job.body).into(), is_healthy.into(), now.into()],
-    )?;
-    if was_healthy == Some(0) && is_healthy {
+pub(crate) fn record(cx: &mut Context<'_>, job: &Job, checked: &Checked) -> Result<Settled, SettleError> {
+    // The destination is locked before the job, as in an update through the API. The other order would deadlock.
+    let was_healthy = destinations::replace_health(cx.tx, &checked.destination, checked.is_healthy, cx.now)?;
+    let settled = settle(cx.tx, job, &Outcome::Later(checked.next_at.as_millis()), cx.now)?;
+    if was_healthy == Some(false) && checked.is_healthy {
         // The destination has recovered, so end the pause of its deliveries.
-        resume(tx, &job.body, now)?;
+        resume(cx.tx, &checked.destination, cx.now)?;
     }
     Ok(settled)
 }
 
-/// Ends a check that crashes the process or cannot be recorded. The health is unknown until the destination is updated.
-pub(crate) fn abandon(tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+/// After a check that crashes the process or cannot be recorded, the health is unknown until the destination is updated.
+pub(crate) fn abandon(cx: &mut Context<'_>, id: &DestinationId, reason: &str) -> Result<()> {
     tracing::error!(
-        destination = job.body,
+        destination = id.as_str(),
         reason,
         "health checks end until the destination is updated"
     );
-    tx.execute(
-        "UPDATE destinations SET is_healthy = NULL WHERE id = $1",
-        &[(&job.body).into()],
-    )?;
-    let error = reason.to_owned();
-    settle(tx, job, &Outcome::Dead { error }, now)
+    Ok(destinations::clear_health(cx.tx, id)?)
 }

@@ -1,44 +1,32 @@
-//! Starts the parts of the distributor and stops them.
+//! Starts the parts of the distributor.
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use access::{Access, KeySource};
 use anyhow::Context;
-use jobs::{Clock, Database, Figures, Worker};
+use db_service::{Location, OPTIONAL, Runtime, Settings};
+use jobs::lanes::CAREFUL;
 use outbound::Outbound;
-use outbound::tls::client_config;
-use requests::{Store, with_own_errors};
-use service::http::{Server, serve_router};
-use service::metrics::Metrics;
 use service::program::Program;
-use service::{Running, Shutdown, Tasks};
+use service::{Running, Shutdown};
 use slo::Spec;
-use snapshot::{Service, Snapshots};
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::api::{self, App};
 use crate::channels::{Broker, Channels, Mailer};
 use crate::config::Config;
-use crate::delivery::Deliverer;
-use crate::event::PAYLOAD_MAX;
+use crate::delivery::AttemptCounters;
+use crate::model::event::PAYLOAD_MAX;
+use crate::operations::Storage;
 use crate::orders::{Interest, OrderEvents};
-use crate::reporting::{READERS, Source};
+use crate::reporting::Generator;
 use crate::stream::Streams;
-use crate::sweep::Sweeper;
-use crate::tables::TABLES;
-use crate::vault::Vault;
+use crate::worker::Worker;
+use crate::{key_file, retention, store};
 
 /// Largest body: a payload, with room for the rest.
 const BODY_MAX_BYTES: usize = PAYLOAD_MAX + 64 * 1024;
-/// The distributor is not ready if the worker has not polled for jobs for this long.
-const JOBS_MAX_SILENCE: Duration = Duration::from_mins(2);
-/// For loops that the distributor can work without. `/ready` still shows their failures.
-const NEVER: Duration = Duration::MAX;
-/// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.
-const SELF_FILLED_TABLES: &[&str] = &["stream_head", "streams"];
 
 /// Serves until `shutdown`.
 ///
@@ -53,101 +41,67 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let kv = access
         .kv(&config.kv_url, kv_client::Options::default())
         .context("KV_URL (--kv-url)")?;
-    let db = open_database(&config).await?;
-    let snapshots = Snapshots::new(Service::Distributor, db.clone(), TABLES, SELF_FILLED_TABLES);
-    // This comes before the key is read, so that no new key is created for a database that is about to be restored.
-    if config.for_restore || snapshots.is_half_restored().await? {
-        snapshots.serve_restore(listener, &access, shutdown).await;
-        db.close().await;
-        return Ok(());
-    }
-    let channels = channels(&config, &shutdown)?;
-    let vault = Vault::for_database(&config.secrets_key_file, &db)
-        .await
-        .with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
-    let vault = Arc::new(vault);
-    let metrics = Metrics::new(Config::NAME);
-    let tasks = Tasks::new(shutdown.clone());
-    access.start(&tasks);
-    db.watch(&tasks);
-    let clock = Clock::system();
-    let wake = Arc::new(Notify::new());
-    // The setting is positive, and no file is larger than the value at which the cast saturates.
-    #[expect(clippy::cast_possible_truncation, reason = "it stops at the largest number")]
-    let keep_max_bytes = (config.keep_max_gb * 1e9) as i64;
-    let (has_room, room) = watch::channel(true);
-    let interest = Arc::new(Interest::new(db.clone(), clock.clone()));
-    interest.look().await?;
-
-    let reports = Source {
-        kv: kv.clone(),
-        db: db.clone(),
-        objectives: Arc::new(objectives(config.slo_file.as_deref())?),
-        readers: Arc::new(Semaphore::new(READERS)),
+    let settings = Settings {
+        name: Config::NAME,
+        service: snapshot::Service::Distributor,
+        migrations: store::MIGRATIONS,
+        self_filled_tables: store::SELF_FILLED_TABLES,
+        location: Location::new(config.database_url.as_deref(), &config.db_file),
+        ca_file: config.ca_file.as_deref(),
+        door: &config.door,
+        for_restore: config.for_restore,
+        keep_max_gb: config.keep_max_gb,
     };
-    let deliverer = Deliverer::new(
-        db.clone(),
-        Arc::clone(&vault),
-        channels.clone(),
-        reports.clone(),
-        clock.clone(),
-        &metrics,
-    );
-    let worker = Worker::new(db.clone(), Arc::new(deliverer), clock.clone(), Arc::clone(&wake));
-    tasks.spawn("deliveries", JOBS_MAX_SILENCE, |beat, shutdown| {
-        worker.run(beat, shutdown)
-    });
+    // This comes before the key is read, so that no new key is created for a database that is about to be restored.
+    let Some(runtime) = Runtime::start(settings, &access, listener, shutdown.clone()).await? else {
+        return Ok(());
+    };
+    let (db, tasks) = (&runtime.store.db, &runtime.tasks);
+    let channels = channels(&config, &shutdown)?;
+    let vault = key_file::open(&config.secrets_key_file, db).await;
+    let vault = vault.with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
+    let storage = Storage {
+        store: runtime.store.clone(),
+        vault: Arc::new(vault),
+        clock: runtime.clock.clone(),
+    };
+    let interest = Arc::new(Interest::new(db.clone(), runtime.clock.clone()));
+    interest.refresh().await?;
+    let reports = Generator::new(kv.clone(), db.clone(), objectives(config.slo_file.as_deref())?);
+
+    let worker = Worker {
+        storage: storage.clone(),
+        channels: channels.clone(),
+        reports: reports.clone(),
+        counters: AttemptCounters::new(&runtime.metrics),
+    };
+    runtime.spawn_worker("deliveries", worker, CAREFUL);
     let events = OrderEvents {
         kv,
-        db: db.clone(),
-        vault: Arc::clone(&vault),
-        clock: clock.clone(),
-        wake: Arc::clone(&wake),
+        storage: storage.clone(),
         subscribed: interest.subscribe(),
-        room: room.clone(),
+        room: runtime.has_room(),
     };
-    tasks.spawn("order events", NEVER, |beat, shutdown| events.run(beat, shutdown));
-    let sweeper = Sweeper {
-        db: db.clone(),
-        clock: clock.clone(),
+    tasks.spawn("order events", OPTIONAL, |beat, shutdown| events.run(beat, shutdown));
+    runtime.spawn_retention(retention::Policy {
         interest: Arc::clone(&interest),
-        keep_max_bytes,
-        figures: Figures::new(&metrics),
-        has_room,
-    };
-    tasks.spawn("sweep", NEVER, |beat, shutdown| sweeper.run(beat, shutdown));
-
-    let streams = Streams::new(db.clone(), shutdown.clone());
+    });
+    let streams = Streams::new(db.clone(), shutdown);
     let numbering = Arc::clone(&streams);
-    tasks.spawn("streams", NEVER, |beat, shutdown| numbering.run(beat, shutdown));
+    tasks.spawn("streams", OPTIONAL, |beat, shutdown| numbering.run(beat, shutdown));
 
-    let app = Arc::new(App {
-        store: Store { db: db.clone(), wake },
-        vault,
+    let app = App {
+        storage,
         channels,
         reports,
-        clock,
         interest,
         streams,
-        room,
+        room: runtime.has_room(),
         tasks: tasks.clone(),
-    });
-    let routes = api::routes(metrics.clone()).with_state(app).merge(snapshots.routes());
-    let router = Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(routes);
-    serve_router(listener, with_own_errors(router), access.limits(), shutdown).await;
-    tasks.stop().await;
-    db.close().await;
+    };
+    let routes = api::routes(runtime.metrics.clone(), tasks.clone()).with_state(Arc::new(app));
+    runtime.serve(routes, BODY_MAX_BYTES, &access).await;
     Ok(())
-}
-
-async fn open_database(config: &Config) -> anyhow::Result<Database> {
-    Ok(match &config.database_url {
-        Some(url) => Database::postgres(url, Config::NAME, TABLES, client_config(config.ca_file.as_deref())?).await?,
-        None => {
-            service::auth::keep_closed(&config.door.security, &config.db_file)?;
-            Database::sqlite(&config.db_file, TABLES).await?
-        }
-    })
 }
 
 /// The clients for outgoing messages.

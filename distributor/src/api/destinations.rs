@@ -1,226 +1,164 @@
 //! `/destinations/…`
 
-use std::sync::Arc;
-
+use api_common::Pagination;
+use api_common::checks::period;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
-use http::StatusCode;
-use requests::checks::{period, show_time};
-use serde::Deserialize;
-use serde_json::{Value, json};
-use service::auth::Principal;
-use service::http::{ApiError, Json, Path, Query, Warnings, detached};
+use distributor_api::DestinationId;
+use distributor_api::audit::AuditAction;
+use distributor_api::destination::{
+    AcceptedTest, DestinationChange, DestinationList, DestinationQuery, DestinationSummary, DestinationWithSecret,
+    NewDestination, ReplayPeriod, WithoutCreator,
+};
+use distributor_api::distribution::Replayed;
+use service::auth::{Principal, Right};
+use service::http::route::{get, post, put};
+use service::http::{Created, Json, Path, Query, Warnings};
 
-use super::{Answer, App, limiting};
-use crate::audit;
-use crate::caller::Caller;
-use crate::channels::Protocol;
-use crate::destination::{self, Destination, DestinationStatus, Registration};
-use crate::distribution::{self, NewDistribution, PriorityName, Receiver};
-use crate::quota;
+use super::app::{AppRoute, AppState, Result};
+use super::{misspelt, warnings};
+use crate::model::caller::Caller;
+use crate::model::destination::Destination;
+use crate::model::vault::new_webhook_secret;
+use crate::operations::configure::save_destination;
+use crate::operations::control;
+use crate::store::{creators, destinations};
 
-/// The query of `GET /destinations/list`.
-#[derive(Debug, Deserialize)]
-pub(super) struct ListQuery {
-    status: Option<DestinationStatus>,
-    protocol: Option<Protocol>,
+pub(super) fn routes() -> [AppRoute; 7] {
+    [
+        post("/destinations/register", Right::ChangeOwn, register)
+            .doc("registerDestination", "Register a destination")
+            .returns(201, "Registered. The secret signs its webhooks, and is shown only here")
+            .errors(&[409]),
+        get("/destinations/list", Right::ReadOwn, list).doc("listDestinations", "List the destinations"),
+        put("/destinations/{id}", Right::ChangeOwn, update)
+            .doc("changeDestination", "Change some fields of a destination")
+            .errors(&[404, 409]),
+        post("/destinations/{id}/rotate-secret", Right::ChangeOwn, rotate_secret)
+            .doc("rotateSecret", "Get a new secret; for 24 hours both sign")
+            .errors(&[404]),
+        post("/destinations/{id}/replay", Right::ChangeOwn, replay)
+            .doc("replayDestination", "Retry the deliveries that failed in a period")
+            .errors(&[404]),
+        post("/destinations/{id}/test", Right::ChangeOwn, test)
+            .doc("testDestination", "Send a message of the type `test`")
+            .errors(&[404]),
+        get("/distribution/without-creator", Right::View, without_creator)
+            .doc("listWithoutCreator", "List what was stored without a creator")
+            .returns(
+                200,
+                "The rows of the key's tenant; for the tenant `default` those of all tenants",
+            ),
+    ]
 }
 
-fn shown(destination: &Destination) -> Value {
-    json!({
-        "destination_id": destination.id,
-        "name": destination.name,
-        "description": destination.description,
-        "protocol": destination.configuration.protocol.name(),
-        "status": destination.status.name(),
-        "health_status": health_status(destination),
-        "last_health_check": destination.checked_at.map(show_time),
-        "last_used": destination.last_used.map(show_time),
-        "usage_count": destination.usage_count,
-        "tags": destination.tags,
-        "creator": destination.creator,
-    })
-}
-
-fn health_status(destination: &Destination) -> &'static str {
-    match destination.is_healthy.filter(|_| destination.health_check.is_some()) {
-        None => "unknown",
-        Some(true) => "healthy",
-        Some(false) => "unhealthy",
-    }
-}
-
-/// The response of `register` and `rotate-secret`. No other response contains the secret.
-fn with_secret(destination: &Destination) -> Value {
-    json!({
-        "destination_id": destination.id,
-        "name": destination.name,
-        "status": destination.status.name(),
-        "registered_at": show_time(destination.created_at),
-        "last_health_check": destination.checked_at.map(show_time),
-        "health_status": health_status(destination),
-        "secret": destination.secret,
-    })
-}
-
-pub(super) async fn register(
-    State(app): State<Arc<App>>,
+async fn register(
+    State(app): AppState,
     caller: Caller,
     warnings: Warnings,
-    Json(registration): Json<Registration>,
-) -> Result<Response, ApiError> {
-    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    let destination = registration.into_destination(caller.creator, &app.channels, &vault, now)?;
-    destination.warn(&warnings);
-    let answer = with_secret(&destination);
-    detached(async move {
-        app.store
-            .write(move |tx| {
-                destination.store("register", tx, &vault, &caller.tenant, now)?;
-                quota::check(tx, "destinations", &caller)
-            })
-            .await?;
-        app.look_for_subscribers().await;
-        Ok(())
-    })
-    .await?;
-    Ok((StatusCode::CREATED, Json(answer)).into_response())
+    Json(fields): Json<NewDestination>,
+) -> Result<Created<DestinationWithSecret>> {
+    let (vault, now) = (&app.storage.vault, app.storage.clock.timestamp());
+    let destination = Destination::new(fields, &caller, &app.channels, vault, now)?;
+    warnings::of_destination(&destination, &vault.open(&destination.configuration)?, &warnings);
+    let registered = app.write_subscribers(move |cx| {
+        save_destination(cx, &destination, AuditAction::Register)?;
+        destinations::check_quota(cx.tx, &caller)?;
+        destination.with_secret(cx.vault)
+    });
+    registered.await.map(Created)
 }
 
-pub(super) async fn update(
-    State(app): State<Arc<App>>,
+async fn update(
+    State(app): AppState,
     principal: Principal,
     caller: Caller,
-    Path(id): Path<String>,
+    Path(id): Path<DestinationId>,
     warnings: Warnings,
-    Json(change): Json<Registration>,
-) -> Answer {
-    let (vault, channels, now) = (Arc::clone(&app.vault), app.channels.clone(), app.clock.now());
-    let changed = detached(async move {
-        let changed = app
-            .store
-            .write(move |tx| {
-                let old = destination::owned(tx, &vault, &caller, &id)?;
-                if !principal.is_open() {
-                    change.check_move(&old.configuration)?;
-                }
-                let changed = change.clone().applied_to(old, caller.creator, &channels, now)?;
-                changed.store("update", tx, &vault, &caller.tenant, now)?;
-                jobs::queue::resume(tx, &changed.id, now)?;
-                Ok(changed)
-            })
-            .await?;
-        app.look_for_subscribers().await;
-        Ok(changed)
-    })
-    .await?;
-    changed.warn(&warnings);
-    Ok(Json(shown(&changed)))
+    Json(change): Json<DestinationChange>,
+) -> Result<Json<DestinationSummary>> {
+    let channels = app.channels.clone();
+    let changed = app.write_subscribers(move |cx| {
+        let old = destinations::lock(cx.tx, &caller, &id)?;
+        if let Some(change) = change.configuration.as_ref().filter(|_| !principal.is_open()) {
+            cx.vault.open(&old.configuration)?.check_move(change)?;
+        }
+        let changed = old.changed(change.clone(), caller.creator, &channels, cx.vault, cx.now)?;
+        save_destination(cx, &changed, AuditAction::Update)?;
+        jobs::queue::resume(cx.tx, &id, cx.now)?;
+        Ok((cx.vault.open(&changed.configuration)?, changed))
+    });
+    let (configuration, changed) = changed.await?;
+    warnings::of_destination(&changed, &configuration, &warnings);
+    Ok(Json(changed.into()))
 }
 
-pub(super) async fn list(State(app): State<Arc<App>>, caller: Caller, Query(query): Query<ListQuery>) -> Answer {
-    let vault = Arc::clone(&app.vault);
-    let all = app
-        .store
-        .read(move |tx| Ok(destination::all(tx, &vault, &caller)?))
-        .await?;
-    let ListQuery { status, protocol } = query;
-    let fits = |destination: &&Destination| {
-        let has_protocol = protocol.is_none_or(|protocol| protocol == destination.configuration.protocol);
-        has_protocol && status.is_none_or(|status| status == destination.status)
-    };
-    let found: Vec<Value> = all.iter().filter(fits).map(shown).collect();
-    let count = found.len();
-    Ok(Json(json!({
-        "destinations": found,
-        "pagination": { "total_count": count, "limit": count, "offset": 0, "has_more": false },
-    })))
-}
-
-pub(super) async fn rotate_secret(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
-    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    let secret = vault
-        .new_webhook_secret()
-        .map_err(|error| ApiError::internal(error.to_string()))?;
-    let rotated = app
-        .store
-        .write(move |tx| {
-            let destination = destination::owned(tx, &vault, &caller, &id)?.rotated(secret.clone(), now);
-            destination.store("rotate_secret", tx, &vault, &caller.tenant, now)?;
-            Ok(with_secret(&destination))
-        })
-        .await?;
-    Ok(Json(rotated))
-}
-
-/// The body of `POST /destinations/{id}/replay`.
-#[derive(Debug, Deserialize)]
-pub(super) struct Period {
-    from: String,
-    to: Option<String>,
-}
-
-/// Retries the deliveries that failed in a period, such as an outage of the receiver.
-pub(super) async fn replay(
-    State(app): State<Arc<App>>,
+async fn list(
+    State(app): AppState,
     caller: Caller,
-    Path(id): Path<String>,
-    warnings: Warnings,
-    Json(failed): Json<Period>,
-) -> Answer {
-    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    if failed.to.is_none() {
-        limiting::TO.reject_misspelt(&warnings)?;
-    }
-    let between = period(("from", Some(&failed.from)), ("to", failed.to.as_deref()))?;
-    let replayed = app
-        .store
-        .write(move |tx| {
-            let destination = destination::owned(tx, &vault, &caller, &id)?;
-            let replayed = distribution::replay_to(tx, &vault, &id, between.clone(), now)?;
-            // Only staff see the entries about the single distributions.
-            if replayed > 0 && caller.creator.is_customer() {
-                let (resource, details) = (("destination", id.as_str()), json!({ "replayed": replayed }));
-                audit::note_as(
-                    destination.creator,
-                    tx,
-                    &caller.tenant,
-                    "replay",
-                    resource,
-                    &details,
-                    now,
-                )?;
-            }
-            Ok(replayed)
-        })
+    Query(query): Query<DestinationQuery>,
+) -> Result<Json<DestinationList>> {
+    let mut found = app
+        .storage
+        .read(move |cx| Ok(destinations::list(cx.tx, &caller)?))
         .await?;
-    Ok(Json(json!({ "replayed": replayed })))
+    found.retain(|destination| {
+        query.protocol.is_none_or(|protocol| protocol == destination.protocol)
+            && query.status.is_none_or(|status| status == destination.status)
+    });
+    let count = found.len();
+    Ok(Json(DestinationList {
+        destinations: found.into_iter().map(Into::into).collect(),
+        pagination: Pagination::new(count as u64, count as u64, 0, count),
+    }))
 }
 
-/// Sends a distribution of the type `test` to this destination alone.
-pub(super) async fn test(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
-    app.need_room()?;
-    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    let sent = app
-        .store
-        .write(move |tx| {
-            let destination = destination::owned(tx, &vault, &caller, &id)?;
-            let payload = r#"{"message":"This is a test."}"#;
-            let distribution = NewDistribution {
-                priority: PriorityName::High,
-                max_retries: Some(0),
-                creator: caller.creator,
-                chain: Some(&caller.chain),
-                ..NewDistribution::new(&caller.tenant, "test", payload, now)
-            };
-            let receiver = Receiver {
-                creator: destination.creator,
-                ..Receiver::registered(&destination.id, &destination.name)
-            };
-            Ok(distribution.store(tx, &[receiver], now)?)
-        })
+async fn rotate_secret(
+    State(app): AppState,
+    caller: Caller,
+    Path(id): Path<DestinationId>,
+) -> Result<Json<DestinationWithSecret>> {
+    let secret = new_webhook_secret()?;
+    let rotated = app.storage.write(move |cx| {
+        let destination = destinations::lock(cx.tx, &caller, &id)?.rotated(&secret, cx.vault, cx.now)?;
+        save_destination(cx, &destination, AuditAction::RotateSecret)?;
+        destination.with_secret(cx.vault)
+    });
+    rotated.await.map(Json)
+}
+
+async fn replay(
+    State(app): AppState,
+    caller: Caller,
+    Path(id): Path<DestinationId>,
+    warnings: Warnings,
+    Json(failed): Json<ReplayPeriod>,
+) -> Result<Json<Replayed>> {
+    if failed.to.is_none() {
+        misspelt::TO.reject(&warnings)?;
+    }
+    let period = period(("from", Some(&failed.from)), ("to", failed.to.as_deref()))?;
+    let replayed = app
+        .storage
+        .write(move |cx| control::replay_destination(cx, &caller, &id, &period));
+    let replayed = replayed.await?;
+    Ok(Json(Replayed { replayed }))
+}
+
+async fn test(State(app): AppState, caller: Caller, Path(id): Path<DestinationId>) -> Result<Json<AcceptedTest>> {
+    app.require_room()?;
+    let distribution_id = app
+        .storage
+        .write(move |cx| control::send_test(cx, &caller, &id))
         .await?;
-    Ok(Json(
-        json!({ "distribution_id": sent, "tracking_url": format!("/api/v1/distribution/{sent}/status") }),
-    ))
+    Ok(Json(AcceptedTest {
+        tracking_url: distribution_id.tracking_url(),
+        distribution_id,
+    }))
+}
+
+async fn without_creator(State(app): AppState, caller: Caller) -> Result<Json<WithoutCreator>> {
+    let rows = app
+        .storage
+        .read(move |cx| Ok(creators::missing(cx.tx, &caller.tenant)?));
+    Ok(Json(rows.await?))
 }

@@ -1,39 +1,49 @@
-//! `/health/…`: for the platform that runs the distributor, and for its operators.
+//! `/health/detailed`, for operators.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use http::StatusCode;
 use jobs::queue;
-use serde_json::json;
-use service::auth::Principal;
-use service::http::{Json, readiness};
+use schemars::JsonSchema;
+use serde::Serialize;
+use service::auth::Right;
+use service::http::Json;
+use service::http::route::get;
+use service::tasks::Readiness;
 use tokio::time::timeout;
 
-use super::App;
+use super::app::{AppRoute, AppState};
 
 /// Timeout for the query that counts jobs. Monitors give up after a few seconds.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether the distributor is ready.
-pub(super) async fn ready(State(app): State<Arc<App>>, principal: Principal) -> Response {
-    readiness(app.tasks.clone(), principal).await
+/// Readiness and backlog. The numbers are null while the database does not respond.
+#[derive(Debug, Serialize, JsonSchema)]
+struct Details {
+    #[serde(flatten)]
+    readiness: Readiness,
+    version: &'static str,
+    waiting_jobs: Option<i64>,
+    paused_receivers: Option<i64>,
 }
 
-/// Readiness, plus the numbers of waiting jobs and paused receivers.
-pub(super) async fn detailed(State(app): State<Arc<App>>) -> Response {
+pub(super) fn route() -> AppRoute {
+    get("/health/detailed", Right::Metrics, details)
+        .doc("getDetails", "Get the readiness and the backlog")
+        .returns(200, "It is ready")
+        .returns(503, "It is not ready")
+}
+
+async fn details(State(app): AppState) -> (StatusCode, Json<Details>) {
     let readiness = app.tasks.readiness();
-    let now = app.clock.now();
-    // A database that does not answer shows among the checks.
-    let load = timeout(LOAD_TIMEOUT, app.store.db.read(move |tx| queue::load(tx, now))).await;
+    let load = timeout(LOAD_TIMEOUT, app.storage.read(|cx| Ok(queue::load(cx.tx, cx.now)?))).await;
     let load = load.ok().and_then(Result::ok);
-    let body = json!({
-        "status": readiness.status,
-        "checks": readiness.checks,
-        "version": env!("CARGO_PKG_VERSION"),
-        "waiting_jobs": load.map(|load| load.waiting_jobs),
-        "paused_receivers": load.map(|load| load.paused_lanes),
-    });
-    (readiness.status_code(), Json(body)).into_response()
+    let details = Details {
+        readiness,
+        version: env!("CARGO_PKG_VERSION"),
+        waiting_jobs: load.map(|load| load.waiting_jobs),
+        paused_receivers: load.map(|load| load.paused_lanes),
+    };
+    (details.readiness.status_code(), Json(details))
 }

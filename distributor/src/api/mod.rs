@@ -1,127 +1,101 @@
 //! The HTTP routes, most of them below `/api/v1`.
+//!
+//! `docs/distributor-openapi.json` is derived from the route table and served as `/openapi.json`. A test compares the two;
+//! `UPDATE_GOLDEN=1 cargo test -p distributor openapi` writes the file again.
 
+mod app;
 mod destinations;
 mod distributions;
 mod health;
-mod limiting;
-mod limits;
+mod misspelt;
+mod patterns;
+mod privacy;
+mod rate_limit;
 mod reporting;
+mod rules;
 mod stream;
+mod submit;
+mod warnings;
 
 use std::sync::Arc;
 
 use axum::middleware::from_fn_with_state;
-use jobs::Clock;
-use requests::Store;
 use service::Tasks;
-use service::auth::Right;
-use service::http::{ApiError, Json, Routes, rendered};
+use service::http::openapi::SERVICE_TAG;
+use service::http::{Routes, route};
 use service::metrics::Metrics;
-use tokio::sync::watch;
 
-use crate::channels::Channels;
-use crate::openapi::openapi;
-use crate::orders::Interest;
-use crate::reporting::Source;
-use crate::stream::Streams;
-use crate::vault::Vault;
+pub(crate) use self::app::App;
 
-/// What the handlers share.
-#[derive(Debug)]
-pub(crate) struct App {
-    pub(crate) store: Store,
-    pub(crate) vault: Arc<Vault>,
-    pub(crate) channels: Channels,
-    pub(crate) reports: Source,
-    pub(crate) clock: Clock,
-    pub(crate) interest: Arc<Interest>,
-    pub(crate) streams: Arc<Streams>,
-    /// Whether the database has room.
-    pub(crate) room: watch::Receiver<bool>,
-    pub(crate) tasks: Tasks,
-}
+const DOCUMENT: &str = include_str!("../../../docs/distributor-openapi.json");
 
-type Answer = Result<Json<serde_json::Value>, ApiError>;
-
-pub(crate) fn routes(metrics: Metrics) -> Routes<Arc<App>> {
+pub(crate) fn routes(metrics: Metrics, tasks: Tasks) -> Routes<Arc<App>> {
     let api = Routes::new()
-        .post("/distribution/submit", Right::Operate, distributions::submit)
-        .post("/distribution/bulk-submit", Right::Operate, distributions::submit_batch)
-        .get(
-            "/distribution/batch/{id}/status",
-            Right::ReadOwn,
-            distributions::batch_status,
-        )
-        .get("/distribution/list", Right::ReadOwn, distributions::list)
-        .get("/distribution/audit", Right::ReadOwn, distributions::audit)
-        .get("/distribution/rules", Right::ReadOwn, distributions::list_rules)
-        .post("/distribution/rules", Right::Operate, distributions::add_rule)
-        .put("/distribution/rules", Right::Operate, distributions::change_rule)
-        .get("/distribution/stats", Right::ReadOwn, distributions::stats)
-        .get(
-            "/distribution/without-creator",
-            Right::View,
-            distributions::without_creator,
-        )
-        .post("/distribution/export", Right::Admin, distributions::export)
-        .post("/distribution/erase", Right::Admin, distributions::erase)
-        .get("/distribution/{id}/status", Right::ReadOwn, distributions::status)
-        .get("/distribution/{id}/attempts", Right::ReadOwn, distributions::attempts)
-        .post("/distribution/{id}/cancel", Right::Operate, distributions::cancel)
-        .post("/distribution/{id}/replay", Right::Operate, distributions::replay)
-        .post("/destinations/register", Right::ChangeOwn, destinations::register)
-        .get("/destinations/list", Right::ReadOwn, destinations::list)
-        .put("/destinations/{id}", Right::ChangeOwn, destinations::update)
-        .post(
-            "/destinations/{id}/rotate-secret",
-            Right::ChangeOwn,
-            destinations::rotate_secret,
-        )
-        .post("/destinations/{id}/replay", Right::ChangeOwn, destinations::replay)
-        .post("/destinations/{id}/test", Right::ChangeOwn, destinations::test)
-        .post("/reporting/subscribe", Right::ChangeOwn, reporting::subscribe)
-        .get(
-            "/reporting/subscriptions/{subscriber_id}",
-            Right::ReadOwn,
-            reporting::subscriptions,
-        )
-        .post("/reporting/deliver", Right::ChangeOwn, reporting::deliver)
-        .get(
-            "/reporting/delivery/{id}/status",
-            Right::ReadOwn,
-            reporting::delivery_status,
-        )
-        .get("/reporting/stream", Right::ReadOwn, stream::stream)
-        .layered(|router| router.layer(from_fn_with_state(Arc::default(), limits::limit)))
-        .get("/metrics", Right::Metrics, move || rendered(metrics.clone()));
+        .group("distributions", submit::routes())
+        .group("distributions", distributions::routes())
+        .group("destinations", destinations::routes())
+        .group("rules", rules::routes())
+        .group("people", privacy::routes())
+        .group("reports", reporting::routes())
+        .group("reports", [stream::route()])
+        .layered(|router| router.layer(from_fn_with_state(Arc::default(), rate_limit::limit)))
+        .group(
+            SERVICE_TAG,
+            [route::metrics("/metrics", metrics).doc("getMetricsThroughLb", "The same as `/metrics`")],
+        );
     // Served under both paths: lb forwards only /api/v1, and platforms probe the program directly.
-    let both = Routes::new()
-        .get("/health/live", Right::Public, service::http::health)
-        .get("/health/ready", Right::Public, health::ready)
-        .get("/health/detailed", Right::Metrics, health::detailed)
-        .get("/openapi.json", Right::Public, openapi);
+    let both = Routes::new().group(
+        SERVICE_TAG,
+        [
+            route::health("/health/live").doc("getLiveness", "Check that the process responds"),
+            route::ready("/health/ready", tasks).doc("getReadiness", "The same as `/ready`"),
+            health::route(),
+            route::document("/openapi.json", DOCUMENT),
+        ],
+    );
     Routes::new()
-        .get("/health", Right::Public, service::http::health)
-        .nest("/api/v1", api.merge(both.clone()))
+        .group(SERVICE_TAG, [route::health("/health")])
+        .nest("/api/v1", api.merge(both.clone().id_suffix("ThroughLb")))
         .merge(both)
 }
 
-impl App {
-    /// Refuses new distributions while the database is full.
-    fn need_room(&self) -> Result<(), ApiError> {
-        if *self.room.borrow() {
-            return Ok(());
-        }
-        let full = "the database has reached KEEP_MAX_GB, and nothing in it has ended";
-        Err(ApiError::unavailable(full).retry_after_sec(10))
-    }
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
 
-    /// After a change of subscribers: starts or stops following the orders.
-    ///
-    /// A failure must not fail the request, whose change is committed. The sweeper looks again, and the events wait in the KV.
-    async fn look_for_subscribers(&self) {
-        if let Err(error) = self.interest.look().await {
-            tracing::warn!(%error, "order events may be late: the subscribers cannot be read");
-        }
+    use api_common::CodedErrorBody;
+    use service::Shutdown;
+    use service::http::openapi::testing::check;
+    use service::http::openapi::{About, Document};
+
+    use super::*;
+
+    #[test]
+    fn the_openapi_document_is_what_the_code_says() {
+        let about = About {
+            title: "DroneDispatch distributor",
+            version: env!("CARGO_PKG_VERSION"),
+            summary: "Sends order events and other programs' results to those who subscribed.",
+            description: "Bodies are JSON. Times are RFC 3339. Unknown fields are ignored and named in `warnings`; \
+                a misspelling that would widen a request's effect is rejected. \
+                A request that got 202 is stored, and is retried until it arrives, expires, or has failed more than `max_retries` times. \
+                With an `Idempotency-Key` it can be sent again safely.",
+            tags: &[
+                ("distributions", "What is sent, and its status"),
+                ("destinations", "Who receives it"),
+                ("reports", "Reports, and who gets them when"),
+                ("rules", "Rules for published events"),
+                ("people", "What is stored about a person"),
+                snapshot::TAG,
+            ],
+            errors: &[],
+        };
+        let own = routes(Metrics::new("test"), Tasks::new(Shutdown::new())).table();
+        let document =
+            Document::derive::<CodedErrorBody>(&about, [own, snapshot::table(snapshot::Service::Distributor)]);
+        check(
+            &document,
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/distributor-openapi.json"),
+        );
     }
 }

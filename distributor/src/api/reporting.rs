@@ -1,109 +1,156 @@
-//! `/reporting/…`
+//! `/reporting/…`, except the stream.
 
-use std::sync::Arc;
+use std::ops::Range;
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use clock::Timestamp;
+use distributor_api::DeliveryId;
+use distributor_api::rule::Listed;
+use distributor_api::submission::Acceptance;
+use distributor_api::subscription::{AcceptedReport, ReportDelivery, ReportRequest, ReportType, Subscription};
+use error::Error;
 use http::StatusCode;
-use jobs::DbError;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use service::http::{ApiError, Json, Path, Warnings, detached};
-use uuid::Uuid;
+use jiff::tz::TimeZone;
+use service::auth::Right;
+use service::http::route::{get, post};
+use service::http::{Accepted, Json, Path, Warnings};
 
-use super::{Answer, App, limiting};
-use crate::caller::Caller;
-use crate::reporting::{self, DAY_MS, ListedSubscription, ReportType, Subscription};
+use super::app::{AppRoute, AppState, Result};
+use super::{misspelt, warnings};
+use crate::model::caller::Caller;
+use crate::model::due::DAY;
+use crate::model::period::month_or_day;
+use crate::model::schedule::time_zone;
+use crate::model::stored::new_id;
+use crate::model::subscription;
+use crate::operations::configure::save_subscription;
+use crate::operations::reports;
+use crate::store::{deliveries, listings, subscriptions};
 
-/// The body of `POST /reporting/deliver`.
-#[derive(Debug, Deserialize)]
-pub(super) struct Demand {
-    subscription_id: String,
-    report_type: ReportType,
-    /// A month or a day in the subscription's time zone; otherwise the last 24 hours.
-    report_period: Option<String>,
+pub(super) fn routes() -> [AppRoute; 4] {
+    [
+        post("/reporting/subscribe", Right::ChangeOwn, subscribe)
+            .doc("subscribe", "Subscribe to reports, or change a subscription")
+            .returns(201, "Subscribed")
+            .returns(200, "Changed")
+            .errors(&[409]),
+        get("/reporting/subscriptions/{subscriber_id}", Right::ReadOwn, list)
+            .doc("listSubscriptions", "List the subscriptions of a subscriber")
+            .example("subscriber_id", "ops"),
+        post("/reporting/deliver", Right::ChangeOwn, deliver)
+            .doc("deliverReport", "Generate and send a report now")
+            .errors(&[404, 409]),
+        get("/reporting/delivery/{id}/status", Right::ReadOwn, delivery_status)
+            .doc("getReportDelivery", "Get the status of a report on one channel")
+            .errors(&[404]),
+    ]
 }
 
-pub(super) async fn subscribe(
-    State(app): State<Arc<App>>,
+async fn subscribe(
+    State(app): AppState,
     caller: Caller,
     warnings: Warnings,
-    Json(subscription): Json<Subscription>,
-) -> Result<Response, ApiError> {
-    limiting::FILTERS.reject_misspelt(&warnings)?;
-    if subscription.is_real_time_by_default() {
-        limiting::SCHEDULE.reject_misspelt(&warnings)?;
+    Json(mut spec): Json<Subscription>,
+) -> Result<(StatusCode, Json<Subscription>)> {
+    misspelt::FILTERS.reject(&warnings)?;
+    if spec.subscription_type.is_none() && spec.delivery_preferences.schedule.is_none() {
+        misspelt::SCHEDULE.reject(&warnings)?;
     }
-    if !subscription.is_paused() {
-        limiting::STATUS.reject_misspelt(&warnings)?;
+    if !spec.is_paused() {
+        misspelt::STATUS.reject(&warnings)?;
     }
-    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    subscription.check(now)?;
-    let (answer, channels) = (subscription.clone(), app.channels.clone());
-    let (is_new, creator) = detached(async move {
-        let stored = app
-            .store
-            .write(move |tx| subscription.store(tx, &vault, &channels, &caller, now))
-            .await?;
-        app.look_for_subscribers().await;
-        Ok(stored)
-    })
-    .await?;
-    answer.warn(creator, now, &warnings);
-    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
-    Ok((status, Json(answer)).into_response())
+    let now = app.storage.clock.timestamp();
+    subscription::check(&spec, now)?;
+    // The creator has a column of its own, and only lists show it.
+    let (requested, stored, channels) = (spec.creator.take(), spec.clone(), app.channels.clone());
+    let saved = app.write_subscribers(move |cx| save_subscription(cx, &caller, &stored, requested, &channels));
+    let (creator, is_new) = saved.await?;
+    warnings::of_subscription(&spec, creator, now, &warnings);
+    Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(spec)))
 }
 
-pub(super) async fn subscriptions(
-    State(app): State<Arc<App>>,
+async fn list(
+    State(app): AppState,
     caller: Caller,
     Path(subscriber): Path<String>,
-) -> Result<Json<Vec<ListedSubscription>>, ApiError> {
-    let vault = Arc::clone(&app.vault);
-    app.store
-        .read(move |tx| Ok(reporting::of_subscriber(tx, &vault, &caller, &subscriber)?))
-        .await
-        .map(Json)
+) -> Result<Json<Vec<Listed<Subscription>>>> {
+    let listed = app
+        .storage
+        .read(move |cx| subscriptions::list(cx.tx, cx.vault, &caller, &subscriber));
+    Ok(Json(listed.await?))
 }
 
-/// Makes a report now.
-pub(super) async fn deliver(
-    State(app): State<Arc<App>>,
+async fn deliver(
+    State(app): AppState,
     caller: Caller,
     warnings: Warnings,
-    Json(demand): Json<Demand>,
-) -> Result<Response, ApiError> {
-    app.need_room()?;
-    let (vault, now) = (Arc::clone(&app.vault), app.clock.now());
-    let chain = caller.chain.clone();
-    let subscription = app
-        .store
-        .read(move |tx| reporting::named(tx, &vault, &caller, &demand.subscription_id))
-        .await?;
-    let period = match &demand.report_period {
-        Some(period) => subscription.named_period(period, now, &warnings)?,
-        None => now - DAY_MS..now,
+    Json(request): Json<ReportRequest>,
+) -> Result<Accepted<AcceptedReport>> {
+    app.require_room()?;
+    let (now, chain, kind) = (app.storage.clock.timestamp(), caller.chain.clone(), request.report_type);
+    let stored = app
+        .storage
+        .read(move |cx| subscriptions::get(cx.tx, cx.vault, &caller, &request.subscription_id));
+    let stored = stored.await?;
+    let period = match &request.report_period {
+        Some(text) => named_period(text, &stored.spec, now, &warnings)?,
+        None => now - DAY..now,
     };
-    let kind = demand.report_type;
-    let report = subscription.report(&app.reports, kind, period, &warnings).await?;
-    let (vault, key) = (Arc::clone(&app.vault), Uuid::now_v7().to_string());
-    let answer = app.store
-        .write(move |tx| {
-            let id = subscription.send(&key, (kind, &report), &chain, tx, &vault, now)?;
-            let deliveries = tx.query(
-                "SELECT id FROM distribution_deliveries WHERE distribution_id = $1 ORDER BY id",
-                &[(&id).into()],
-            )?;
-            let deliveries = deliveries.iter().map(|row| row.get(0)).collect::<Result<Vec<String>, DbError>>()?;
-            Ok(json!({ "delivery_id": deliveries.first(), "delivery_ids": deliveries, "report_id": id, "status": "accepted" }))
+    check_on_demand(&stored.spec, kind)?;
+    let (mut generated, _) = app.reports.generate(&stored, &[kind], &period).await?;
+    let report = generated.pop().expect("each kind has a report");
+    report.warnings.iter().for_each(|warning| warnings.add(warning));
+    let key: String = new_id();
+    let send = app.storage.bind(now, move |cx| {
+        let report_id = reports::send(cx, &stored, &report, &key, &chain)?;
+        let delivery_ids = deliveries::ids(cx.tx, &report_id)?;
+        Ok(AcceptedReport {
+            delivery_id: delivery_ids.first().cloned(),
+            delivery_ids,
+            report_id,
+            status: Acceptance::Accepted,
         })
-        .await?;
-    Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
+    });
+    app.storage.store.write(send).await.map(Accepted)
 }
 
-pub(super) async fn delivery_status(State(app): State<Arc<App>>, caller: Caller, Path(id): Path<String>) -> Answer {
-    app.store
-        .read(move |tx| reporting::delivery_status(tx, &caller, &id))
-        .await
-        .map(Json::<Value>)
+/// The period of a report on demand: a month or a day in the subscription's time zone.
+fn named_period(text: &str, spec: &Subscription, now: Timestamp, warnings: &Warnings) -> Result<Range<Timestamp>> {
+    // Older subscriptions without a schedule may have any text as their zone.
+    let zone = time_zone(&spec.delivery_preferences.timezone).unwrap_or_else(|error| {
+        warnings.add(format!(
+            "report_period is read in UTC, because of the subscription's {error}"
+        ));
+        TimeZone::UTC
+    });
+    let period = month_or_day(text, &zone)?;
+    if period.start > now {
+        warnings.add(format!(
+            "report_period: {text:?} is in the future, so the report is empty"
+        ));
+    }
+    Ok(period)
+}
+
+fn check_on_demand(spec: &Subscription, kind: ReportType) -> error::Result<()> {
+    if spec.is_paused() {
+        return Err(Error::conflict("the subscription is paused"));
+    }
+    if kind == ReportType::Generated || !spec.report_types.contains(&kind) {
+        let issue = format!("{kind}; expected one that the subscription names, and that is made here");
+        return Err(Error::invalid("report_type", issue));
+    }
+    Ok(())
+}
+
+async fn delivery_status(
+    State(app): AppState,
+    caller: Caller,
+    Path(id): Path<DeliveryId>,
+) -> Result<Json<ReportDelivery>> {
+    let delivery = app.storage.read(move |cx| {
+        let found = listings::report_delivery(cx.tx, &caller, &id)?;
+        found.ok_or_else(|| Error::not_found(format!("no delivery {id:?} of a report")))
+    });
+    Ok(Json(delivery.await?))
 }

@@ -1,6 +1,5 @@
 //! `/reporting/stream`: events as they happen, as Server-Sent Events or over a WebSocket.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -8,83 +7,97 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use clock::Clock;
+use distributor_api::message::{StreamEvent, StreamQuery};
+use distributor_api::subscription::Channel;
+use error::Error;
 use futures_util::{SinkExt, StreamExt};
 use http::header::{CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
 use http::{HeaderMap, HeaderName, StatusCode};
-use jobs::Clock;
-use requests::Refusal;
 use ring::digest;
-use serde::Deserialize;
+use service::auth::Right;
+use service::http::route::get;
 use service::http::{ApiError, Query, Socket, Upgrade, Warnings, event_stream};
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
-use super::{App, limiting};
-use crate::caller::Caller;
-use crate::patterns::{self, Events};
-use crate::reporting;
-use crate::stream::{EVERYTHING, NumberedEvent, Reader};
+use super::app::{App, AppRoute, AppState, Result};
+use super::misspelt;
+use super::patterns::{self, Events};
+use crate::model::caller::Caller;
+use crate::model::task::SubscriptionKey;
+use crate::store::subscriptions;
+use crate::stream::{Feed, NumberedEvent, Reader};
 
 /// The header with which browsers continue a stream.
 const LAST_EVENT_ID: &str = "last-event-id";
 /// A keep-alive is sent after this long without events. Proxies close idle connections after a minute.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// Maximum size of a message from a WebSocket client.
-const SAID_MAX_BYTES: usize = 4 * 1024;
+const INCOMING_MAX_BYTES: usize = 4 * 1024;
 /// What a server adds to a WebSocket's key before it hashes it (RFC 6455, section 1.3).
 const WEBSOCKET_GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/// The query.
-#[derive(Debug, Deserialize)]
-pub(super) struct Selection {
-    /// Without it, everything is streamed.
-    subscription_id: Option<String>,
-    /// Names of events, separated by commas. `*` stands for any text.
-    report_types: Option<String>,
-    /// The last event that the client has seen.
-    after: Option<String>,
+pub(super) fn route() -> AppRoute {
+    get("/reporting/stream", Right::ReadOwn, stream)
+        .doc(
+            "stream",
+            "Receive events as they happen, as Server-Sent Events or over a WebSocket",
+        )
+        .content(200, "text/event-stream", "Each event's `data` is a `StreamEvent`")
+        .component::<StreamEvent>()
+        .errors(&[404, 409])
 }
 
-impl Selection {
-    fn kinds(&self) -> Vec<String> {
-        let kinds = self
-            .report_types
-            .as_deref()
-            .unwrap_or_default()
-            .split(',')
-            .map(str::trim);
-        kinds.filter(|kind| !kind.is_empty()).map(str::to_owned).collect()
+/// Validates a query, and returns its patterns for the names of events.
+fn patterns_of(query: &StreamQuery, caller: &Caller, warnings: &Warnings) -> Result<Vec<String>> {
+    if query.report_types.is_none() {
+        misspelt::REPORT_TYPES.reject(warnings)?;
     }
-
-    fn check(&self, caller: &Caller, warnings: &Warnings) -> Result<(), ApiError> {
-        if self.report_types.is_none() {
-            limiting::REPORT_TYPES.reject_misspelt(warnings)?;
-        }
-        if self.subscription_id.is_none() {
-            limiting::SUBSCRIPTION_ID.reject_misspelt(warnings)?;
-        }
-        let kinds = self.kinds();
-        if self.report_types.is_some() && kinds.is_empty() {
-            warnings.add("report_types is empty, which means every type");
-        }
-        patterns::warn("report_types", &kinds, Events::Stream(caller.creator), warnings);
-        Ok(())
+    if query.subscription_id.is_none() {
+        misspelt::SUBSCRIPTION_ID.reject(warnings)?;
     }
+    let kinds = query
+        .report_types
+        .iter()
+        .flat_map(|kinds| kinds.split(','))
+        .map(str::trim);
+    let kinds: Vec<String> = kinds.filter(|kind| !kind.is_empty()).map(str::to_owned).collect();
+    if query.report_types.is_some() && kinds.is_empty() {
+        warnings.add("report_types is empty, which means every type");
+    }
+    patterns::warn("report_types", &kinds, Events::Stream(caller.creator), warnings);
+    Ok(kinds)
 }
 
-pub(super) async fn stream(
-    State(app): State<Arc<App>>,
+async fn stream(
+    State(app): AppState,
     caller: Caller,
-    Query(selection): Query<Selection>,
+    Query(query): Query<StreamQuery>,
     warnings: Warnings,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
-    selection.check(&caller, &warnings)?;
+) -> Result<Response> {
+    let kinds = patterns_of(&query, &caller, &warnings)?;
     let upgrade = wanted_upgrade(&headers)?;
-    let reader = enter(&app, &caller, selection, &headers).await?;
-    let clock = app.clock.clone();
+    let after = last_event_id(&query, &headers)?;
+    let subscription = match query.subscription_id {
+        Some(name) => Some(feed_of(&app, caller.clone(), name).await?),
+        None => None,
+    };
+    let (clock, reads_everything) = (app.storage.clock.clone(), subscription.is_none());
+    let feed = Feed {
+        reader: caller,
+        subscription,
+        kinds,
+    };
+    let reader = app.streams.subscribe(feed, after, clock.timestamp()).await?;
+    if reads_everything {
+        app.refresh_interest().await;
+    }
+    let busy = || ApiError::unavailable("too many clients read streams already").retry_after_sec(10);
+    let reader = reader.ok_or_else(busy)?;
     Ok(match upgrade {
         None => events(reader, clock),
         Some(accept) => {
@@ -94,50 +107,48 @@ pub(super) async fn stream(
                 (SEC_WEBSOCKET_ACCEPT, accept.as_str()),
             ];
             let mut response = (StatusCode::SWITCHING_PROTOCOLS, headers).into_response();
-            let talk = Upgrade::new(|socket, sent| talk(socket, sent, reader, clock));
-            response.extensions_mut().insert(talk);
+            let upgrade = Upgrade::new(|socket, sent| send_to_socket(socket, sent, reader, clock));
+            response.extensions_mut().insert(upgrade);
             response
         }
     })
 }
 
-async fn enter(app: &App, caller: &Caller, selection: Selection, headers: &HeaderMap) -> Result<Reader, ApiError> {
+fn last_event_id(query: &StreamQuery, headers: &HeaderMap) -> error::Result<Option<i64>> {
     // A client that reconnects repeats its URL, so the header is newer than the query.
-    let last = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
-    let after = last.or(selection.after.as_deref()).filter(|id| !id.is_empty());
-    let read = |id: &str| {
+    let header = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
+    let parse = |id: &str| {
         let number = id.parse().ok().filter(|number: &i64| *number >= 0);
         number.ok_or_else(|| {
-            Refusal::invalid(
+            Error::invalid(
                 "after",
                 format!("{id:?}; expected an event_id of this stream, a number"),
             )
         })
     };
-    let after = after.map(read).transpose()?;
-    let kinds = selection.kinds();
-    let feed = match selection.subscription_id {
-        None => EVERYTHING.to_owned(),
-        Some(name) => {
-            let (caller, vault) = (caller.clone(), Arc::clone(&app.vault));
-            app.store
-                .read(move |tx| reporting::named(tx, &vault, &caller, &name)?.feed())
-                .await?
-        }
-    };
-    let entered = app
-        .streams
-        .enter(caller, &feed, kinds, after, app.clock.now())
-        .await
-        .map_err(|error| ApiError::from(Refusal::from(error)))?;
-    if feed == EVERYTHING {
-        app.look_for_subscribers().await;
+    header
+        .or(query.after.as_deref())
+        .filter(|id| !id.is_empty())
+        .map(parse)
+        .transpose()
+}
+
+/// The feed of the subscription that the caller knows under this name.
+async fn feed_of(app: &App, caller: Caller, name: String) -> error::Result<SubscriptionKey> {
+    let stored = app
+        .storage
+        .read(move |cx| subscriptions::get(cx.tx, cx.vault, &caller, &name))
+        .await?;
+    if !stored.spec.has_channel(Channel::DashboardNotification) {
+        let message =
+            "the subscription does not have the channel DASHBOARD_NOTIFICATION, so its stream would stay empty";
+        return Err(Error::conflict(message));
     }
-    entered.ok_or_else(|| ApiError::unavailable("too many clients read streams already").retry_after_sec(10))
+    Ok(stored.id)
 }
 
 /// The value of `Sec-WebSocket-Accept`. None if the client wants Server-Sent Events.
-fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
+fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>> {
     let has = |name: HeaderName, word: &str| {
         let values = headers
             .get_all(name)
@@ -165,8 +176,8 @@ fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
 
 /// Waits for the next event. `None`: a keep-alive is due. `Some(None)`: the stream has ended.
 async fn next(reader: &mut Reader, clock: &Clock) -> Option<Option<NumberedEvent>> {
-    reader.stay(clock.now()).await;
-    timeout(SILENCE_MAX, reader.next()).await.ok()
+    reader.renew(clock.timestamp()).await;
+    timeout(KEEP_ALIVE, reader.next()).await.ok()
 }
 
 /// Server-Sent Events.
@@ -187,10 +198,10 @@ fn events(reader: Reader, clock: Clock) -> Response {
 }
 
 /// Sends events over a WebSocket.
-async fn talk(socket: Box<dyn Socket>, sent: Bytes, mut reader: Reader, clock: Clock) {
+async fn send_to_socket(socket: Box<dyn Socket>, sent: Bytes, mut reader: Reader, clock: Clock) {
     let limits = WebSocketConfig::default()
-        .max_message_size(Some(SAID_MAX_BYTES))
-        .max_frame_size(Some(SAID_MAX_BYTES));
+        .max_message_size(Some(INCOMING_MAX_BYTES))
+        .max_frame_size(Some(INCOMING_MAX_BYTES));
     let socket = WebSocketStream::from_partially_read(socket, sent.to_vec(), Role::Server, Some(limits)).await;
     let (mut ours, mut theirs) = socket.split();
     loop {
@@ -201,7 +212,7 @@ async fn talk(socket: Box<dyn Socket>, sent: Bytes, mut reader: Reader, clock: C
                 None => Message::Ping(Bytes::new()),
             },
             // Client messages are ignored. Reading answers pings and detects a disconnect.
-            said = theirs.next() => match said {
+            incoming = theirs.next() => match incoming {
                 Some(Ok(message)) if !message.is_close() => continue,
                 _ => break,
             },

@@ -9,7 +9,8 @@ use outbound::Reply;
 use service::Shutdown;
 use service::auth::SecurityArgs;
 
-use super::{Failure, Message};
+use super::failure::{Failure, bad_endpoint};
+use super::message::{Message, done};
 
 /// The broker. Clones share the connection.
 #[derive(Debug, Clone)]
@@ -38,7 +39,7 @@ impl Broker {
         };
         let begun = Instant::now();
         match self.0.post(&letter).await {
-            Ok(()) => Ok(super::done(StatusCode::OK, "stored in a queue", begun.elapsed())),
+            Ok(()) => Ok(done(StatusCode::OK, "stored in a queue", begun.elapsed())),
             // The receiver may still declare its queue, or make room in it.
             Err(PublishError::NotConfirmed { reason, .. }) => Err(Failure::Deferred(reason)),
             Err(error @ PublishError::TooLarge { .. }) => Err(Failure::Permanent(error.to_string())),
@@ -53,12 +54,12 @@ fn parts(endpoint: &str) -> (&str, &str) {
 }
 
 /// Validates an AMQP endpoint.
-pub(super) fn check(endpoint: &str) -> Result<(), String> {
+pub(super) fn check(endpoint: &str) -> error::Result<()> {
     let (exchange, routing_key) = parts(endpoint);
     if endpoint.contains("://") || routing_key.is_empty() || exchange.len() > 255 || routing_key.len() > 255 {
-        return Err(format!(
+        return Err(bad_endpoint(format!(
             "{endpoint:?}; expected EXCHANGE/ROUTING_KEY or a queue, each of at most 255 bytes"
-        ));
+        )));
     }
     Ok(())
 }

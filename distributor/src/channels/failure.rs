@@ -1,5 +1,8 @@
 //! Why a message was not sent, and whether the message or its receiver is at fault.
 
+use std::fmt::Display;
+
+use error::Error;
 use outbound::SendError;
 
 /// Why a channel has no response. Only [`Self::Outage`] and [`Self::Timeout`] say anything about the receiver's other messages.
@@ -30,5 +33,17 @@ impl From<SendError> for Failure {
             // Servers also reject a request by closing the connection, for example if its body is too large.
             SendError::NoAnswer(why) => Self::Rejected(why),
         }
+    }
+}
+
+/// The error for an address or login that cannot be used.
+pub(super) fn bad_endpoint(issue: impl Display) -> Error {
+    Error::invalid("endpoint", issue.to_string())
+}
+
+/// For a stored configuration that turns out to be unusable.
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Permanent(error.issue().to_owned())
     }
 }

@@ -1,67 +1,32 @@
 //! The protocols over which messages are sent.
 //!
 //! - `rest`: signed requests; `mail`: e-mail; `amqp`: RabbitMQ; `s3` and `sftp`: files
-//! - `configuration`: which of them a receiver uses; `readable`: messages for people
+//! - `message`: what they send; `readable`: messages for people
 //! - `failure`: why a message was not sent; `response`: what is kept of a response
 
 mod amqp;
-mod configuration;
 mod failure;
 mod mail;
+mod message;
 mod readable;
 mod response;
 mod rest;
 mod s3;
 mod sftp;
 
-use std::time::Duration;
-
-use http::{HeaderMap, StatusCode};
+use clock::Timestamp;
+use distributor_api::Creator;
+use distributor_api::destination::Protocol;
+use error::Result;
 use outbound::{Outbound, Reply};
-use requests::chain::Chain;
 
 pub(crate) use self::amqp::Broker;
-pub(crate) use self::configuration::{Access, Configuration, Format, Protocol};
 pub(crate) use self::failure::Failure;
+use self::failure::bad_endpoint;
 pub(crate) use self::mail::Mailer;
+pub(crate) use self::message::Message;
 pub(crate) use self::response::{excerpt, storable};
-use crate::creator::Creator;
-
-/// How long a receiver may take.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A message on its way to one receiver.
-#[derive(Debug)]
-pub(crate) struct Message {
-    /// The same for every attempt, so that receivers can detect duplicates.
-    pub(crate) id: String,
-    /// The type that receivers see.
-    pub(crate) kind: String,
-    /// JSON
-    pub(crate) body: String,
-    pub(crate) configuration: Configuration,
-    /// The secrets that sign the message.
-    pub(crate) secrets: Vec<String>,
-    /// Who chose the receiver's address.
-    pub(crate) creator: Creator,
-    /// What led to the message.
-    pub(crate) chain: Chain,
-}
-
-impl Message {
-    /// The file name: the type, with special characters replaced, and the id.
-    fn file_name(&self) -> String {
-        let plain = |letter: char| {
-            if letter.is_ascii_alphanumeric() || letter == '_' {
-                letter
-            } else {
-                '-'
-            }
-        };
-        let kind: String = self.kind.chars().map(plain).collect();
-        format!("{kind}-{}.json", self.id)
-    }
-}
+use crate::model::configuration::{Configuration, EndpointCheck};
 
 /// The clients for outgoing messages.
 #[derive(Debug, Clone)]
@@ -75,16 +40,29 @@ pub(crate) struct Channels {
     pub(crate) broker: Option<Broker>,
 }
 
-impl Channels {
-    /// The same channels, limited to the addresses that this creator's receivers may have.
-    pub(crate) fn for_creator(&self, creator: Creator) -> Self {
-        Self {
-            http: self.http_for(creator).clone(),
-            ..self.clone()
+impl EndpointCheck for Channels {
+    fn check_endpoint(&self, configuration: &Configuration, creator: Creator) -> Result<()> {
+        let endpoint = configuration.endpoint.as_str();
+        let check_url = |url: &str| self.http_for(creator).check(url).map_err(bad_endpoint);
+        match configuration.protocol {
+            Protocol::Rest | Protocol::Slack => check_url(endpoint),
+            Protocol::Email if self.mail.is_none() => Err(bad_endpoint(
+                "e-mail cannot be sent: the distributor's setting SMTP_URL is missing",
+            )),
+            Protocol::Email => mail::check(endpoint),
+            Protocol::Amqp if self.broker.is_none() => Err(bad_endpoint(
+                "AMQP cannot be used: the distributor's setting AMQP_URL is missing",
+            )),
+            Protocol::Amqp => amqp::check(endpoint),
+            Protocol::S3 => s3::bucket(configuration).and_then(|_| check_url(endpoint)),
+            Protocol::Sftp => check_url(&sftp::Target::new(configuration)?.server_url()),
         }
     }
+}
 
-    fn http_for(&self, creator: Creator) -> &Outbound {
+impl Channels {
+    /// The client that is limited to the addresses which this creator's receivers may have.
+    pub(crate) fn http_for(&self, creator: Creator) -> &Outbound {
         if creator.is_customer() {
             &self.customer_http
         } else {
@@ -92,32 +70,7 @@ impl Channels {
         }
     }
 
-    /// Checks the address and the login of a receiver without using them. Returns what is wrong.
-    pub(crate) fn check(&self, configuration: &Configuration) -> Result<(), String> {
-        let endpoint = configuration.endpoint.as_str();
-        match configuration.protocol {
-            Protocol::Rest | Protocol::Slack => self.http.check(endpoint).map_err(|error| error.to_string()),
-            Protocol::Email if self.mail.is_none() => {
-                Err("e-mail cannot be sent: the distributor's setting SMTP_URL is missing".to_owned())
-            }
-            Protocol::Email => mail::check(endpoint),
-            Protocol::Amqp if self.broker.is_none() => {
-                Err("AMQP cannot be used: the distributor's setting AMQP_URL is missing".to_owned())
-            }
-            Protocol::Amqp => amqp::check(endpoint),
-            Protocol::S3 => {
-                s3::bucket(configuration)?;
-                self.http.check(endpoint).map_err(|error| error.to_string())
-            }
-            Protocol::Sftp => sftp::Target::new(configuration)?.check(&self.http),
-        }
-    }
-
-    /// Sends a message.
-    ///
-    /// # Errors
-    /// See [`Failure`].
-    pub(crate) async fn send(&self, message: &Message, now: i64) -> Result<Reply, Failure> {
+    pub(crate) async fn send(&self, message: &Message, now: Timestamp) -> Result<Reply, Failure> {
         let missing = |setting: &str| Err(Failure::Outage(format!("{setting} is missing")));
         let http = self.http_for(message.creator);
         match message.configuration.protocol {
@@ -134,15 +87,5 @@ impl Channels {
             Protocol::S3 => s3::send(http, message).await,
             Protocol::Sftp => sftp::send(http, message).await,
         }
-    }
-}
-
-/// Builds a successful reply for a protocol other than HTTP.
-fn done(status: StatusCode, text: &str, took: Duration) -> Reply {
-    Reply {
-        status,
-        headers: HeaderMap::new(),
-        body: text.to_owned().into(),
-        took,
     }
 }

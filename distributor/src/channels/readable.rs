@@ -2,7 +2,7 @@
 
 use csv::WriterBuilder;
 use expr::Json;
-use serde_json::json;
+use serde::Serialize;
 
 /// Longest text of a message in Slack, in characters.
 const SLACK_MAX: usize = 10_000;
@@ -102,20 +102,28 @@ pub(super) fn csv(message: &str) -> String {
     String::from_utf8(table.into_inner().unwrap_or_default()).unwrap_or_default()
 }
 
-/// The body that Slack's incoming webhooks take. It turns off markup, mentions and previews of links.
+/// The body that Slack's incoming webhooks take. The defaults turn off markup, mentions and previews of links.
+#[derive(Debug, Default, Serialize)]
+struct SlackMessage {
+    link_names: bool,
+    mrkdwn: bool,
+    parse: &'static str,
+    text: String,
+    unfurl_links: bool,
+    unfurl_media: bool,
+}
+
+/// The JSON of a [`SlackMessage`].
 pub(super) fn slack(message: &str) -> String {
     let text = text(message);
     let shortened: String = text.chars().take(SLACK_MAX).collect();
     let end = if shortened.len() < text.len() { "…" } else { "" };
-    let body = json!({
-        "text": escaped(&shortened) + end,
-        "mrkdwn": false,
-        "parse": "none",
-        "link_names": false,
-        "unfurl_links": false,
-        "unfurl_media": false,
-    });
-    body.to_string()
+    let body = SlackMessage {
+        parse: "none",
+        text: escaped(&shortened) + end,
+        ..SlackMessage::default()
+    };
+    serde_json::to_string(&body).expect("texts and booleans always serialize")
 }
 
 /// Escapes markup characters for HTML and Slack.
@@ -144,7 +152,7 @@ fn no_formula(text: String) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::Value;
+    use serde_json::{Value, json};
 
     use super::*;
 

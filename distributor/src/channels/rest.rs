@@ -2,16 +2,19 @@
 
 use std::time::Instant;
 
+use clock::Timestamp;
 use http::header::{CONTENT_TYPE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use outbound::{Outbound, Reply, Request, SHORT_REPLY_BYTES, SendError, signature};
 
-use super::{ATTEMPT_TIMEOUT, Failure, Message, readable};
+use super::failure::Failure;
+use super::message::{ATTEMPT_TIMEOUT, Message};
+use super::readable;
 
 /// Sends a message as a webhook. Without secrets it is not signed.
-pub(super) async fn send(http: &Outbound, message: &Message, sent_at: i64) -> Result<Reply, Failure> {
+pub(super) async fn send(http: &Outbound, message: &Message, sent_at: Timestamp) -> Result<Reply, Failure> {
     let chain = message.chain.through_webhook().map_err(|error| {
-        tracing::warn!(delivery = message.id, %error, "a webhook is not sent");
+        tracing::warn!(delivery = message.id.as_str(), %error, "a webhook is not sent");
         Failure::Permanent(error.to_string())
     })?;
     let mut request = request(message, message.body.clone(), sent_at);
@@ -20,7 +23,7 @@ pub(super) async fn send(http: &Outbound, message: &Message, sent_at: i64) -> Re
 }
 
 /// Sends a message as text to an incoming webhook of Slack.
-pub(super) async fn send_to_slack(http: &Outbound, message: &Message, sent_at: i64) -> Result<Reply, Failure> {
+pub(super) async fn send_to_slack(http: &Outbound, message: &Message, sent_at: Timestamp) -> Result<Reply, Failure> {
     exchange(http, request(message, readable::slack(&message.body), sent_at)).await
 }
 
@@ -33,12 +36,12 @@ pub(super) async fn exchange(http: &Outbound, request: Request<'_>) -> Result<Re
     })
 }
 
-fn request(message: &Message, body: String, sent_at: i64) -> Request<'_> {
+fn request(message: &Message, body: String, sent_at: Timestamp) -> Request<'_> {
     let configuration = &message.configuration;
     Request {
         method: Method::try_from(configuration.method.as_str()).unwrap_or(Method::POST),
         url: &configuration.endpoint,
-        headers: headers(message, &body, sent_at / 1_000),
+        headers: headers(message, &body, sent_at.as_millis() / 1_000),
         body: body.into(),
         timeout: ATTEMPT_TIMEOUT,
         reply_max_bytes: SHORT_REPLY_BYTES,
@@ -54,7 +57,7 @@ fn headers(message: &Message, body: &str, sent_at_sec: i64) -> HeaderMap {
     let timestamp = sent_at_sec.to_string();
     let signature = signature::sign(&message.secrets, &message.id, &timestamp, body);
     for (name, value) in [
-        (signature::ID, &message.id),
+        (signature::ID, message.id.as_str()),
         (signature::TIMESTAMP, &timestamp),
         (signature::SIGNATURE, &signature),
     ] {

@@ -10,18 +10,20 @@ use percent_encoding::percent_decode_str;
 use rusty_s3::actions::{PutObject, S3Action};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 
-use super::configuration::Configuration;
-use super::{ATTEMPT_TIMEOUT, Failure, Message, rest};
+use super::failure::{Failure, bad_endpoint};
+use super::message::{ATTEMPT_TIMEOUT, Message};
+use super::rest;
+use crate::model::configuration::Configuration;
 
 /// How long a signature is valid.
 const SIGNED_FOR: Duration = Duration::from_mins(5);
 
 /// Puts a message into the bucket. Repetitions write the same object.
 pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Failure> {
-    let (bucket, folder) = bucket(&message.configuration).map_err(Failure::Permanent)?;
-    let access = &message.configuration.access;
+    let (bucket, folder) = bucket(&message.configuration)?;
+    let configuration = &message.configuration;
     let of = |text: &Option<String>| text.clone().unwrap_or_default();
-    let credentials = Credentials::new(of(&access.access_key), of(&access.secret_key));
+    let credentials = Credentials::new(of(&configuration.access_key), of(&configuration.secret_key));
     let name = format!("{folder}{}", message.file_name());
     let url = PutObject::new(&bucket, Some(&credentials), &name).sign(SIGNED_FOR);
     let request = Request {
@@ -36,12 +38,11 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Fa
 }
 
 /// Parses the bucket and the folder from `https://SERVER/BUCKET/FOLDER`.
-pub(super) fn bucket(configuration: &Configuration) -> Result<(Bucket, String), String> {
+pub(super) fn bucket(configuration: &Configuration) -> error::Result<(Bucket, String)> {
     // The error omits the endpoint, which may contain a password.
-    let expected = || "expected https://SERVER/BUCKET/FOLDER".to_owned();
-    let access = &configuration.access;
-    if access.access_key.is_none() || access.secret_key.is_none() {
-        return Err("access_key and secret_key are needed too".to_owned());
+    let expected = || bad_endpoint("expected https://SERVER/BUCKET/FOLDER");
+    if configuration.access_key.is_none() || configuration.secret_key.is_none() {
+        return Err(bad_endpoint("access_key and secret_key are needed too"));
     }
     let mut url = url::Url::parse(&configuration.endpoint).map_err(|_| expected())?;
     let path = percent_decode_str(url.path()).decode_utf8_lossy();
@@ -57,7 +58,7 @@ pub(super) fn bucket(configuration: &Configuration) -> Result<(Bucket, String), 
         format!("{folder}/")
     };
     url.set_path("");
-    let region = access.region.clone().unwrap_or_else(|| "us-east-1".to_owned());
+    let region = configuration.region.clone().unwrap_or_else(|| "us-east-1".to_owned());
     let bucket = Bucket::new(url, UrlStyle::Path, name.to_owned(), region).map_err(|_| expected())?;
     Ok((bucket, folder))
 }

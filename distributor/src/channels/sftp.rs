@@ -13,8 +13,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use url::Url;
 
-use super::configuration::Configuration;
-use super::{ATTEMPT_TIMEOUT, Failure, Message};
+use super::failure::{Failure, bad_endpoint};
+use super::message::{ATTEMPT_TIMEOUT, Message, done};
+use crate::model::configuration::Configuration;
 
 /// The port of SSH.
 const PORT: u16 = 22;
@@ -47,9 +48,9 @@ enum Login {
 
 impl Target {
     /// Parses `sftp://USER@SERVER/FOLDER`, the host key and the login.
-    pub(super) fn new(configuration: &Configuration) -> Result<Self, String> {
+    pub(super) fn new(configuration: &Configuration) -> error::Result<Self> {
         // The error omits the endpoint, which may contain a password.
-        let expected = || "expected sftp://USER@SERVER/FOLDER, with the password in its own field".to_owned();
+        let expected = || bad_endpoint("expected sftp://USER@SERVER/FOLDER, with the password in its own field");
         let url = Url::parse(&configuration.endpoint).map_err(|_| expected())?;
         let host = url.host_str().unwrap_or_default().to_owned();
         if url.scheme() != "sftp" || host.is_empty() || url.username().is_empty() || url.password().is_some() {
@@ -60,22 +61,25 @@ impl Target {
                 .decode_utf8_lossy()
                 .into_owned()
         };
-        let access = &configuration.access;
-        let host_key = PublicKey::from_openssh(access.host_key.as_deref().unwrap_or_default())
+        let host_key = PublicKey::from_openssh(configuration.host_key.as_deref().unwrap_or_default())
             .ok()
             .filter(|key| key.algorithm() == Algorithm::Ed25519)
-            .ok_or("host_key: expected the server's key as `ssh-keyscan -t ed25519` shows it, ssh-ed25519 AAAA…")?;
-        let login = match (&access.private_key, &access.password) {
+            .ok_or_else(|| {
+                bad_endpoint(
+                    "host_key: expected the server's key as `ssh-keyscan -t ed25519` shows it, ssh-ed25519 AAAA…",
+                )
+            })?;
+        let login = match (&configuration.private_key, &configuration.password) {
             (Some(key), _) => {
                 let key = decode_secret_key(key, None)
                     .ok()
                     .filter(|key| key.algorithm() == Algorithm::Ed25519);
                 let expected =
                     "private_key: expected an Ed25519 key without a password, as `ssh-keygen -t ed25519` writes it";
-                Login::Key(Arc::new(key.ok_or(expected)?))
+                Login::Key(Arc::new(key.ok_or_else(|| bad_endpoint(expected))?))
             }
             (None, Some(password)) => Login::Password(password.clone()),
-            (None, None) => return Err("password or private_key is needed too".to_owned()),
+            (None, None) => return Err(bad_endpoint("password or private_key is needed too")),
         };
         Ok(Self {
             port: url.port().unwrap_or(PORT),
@@ -87,10 +91,9 @@ impl Target {
         })
     }
 
-    /// Checks the host against the outbound rules, if it is an IP address.
-    pub(super) fn check(&self, http: &Outbound) -> Result<(), String> {
-        let checked = http.check(&format!("https://{}:{}", self.host, self.port));
-        checked.map_err(|error| error.to_string())
+    /// The server as a URL, for a check against the outbound rules.
+    pub(super) fn server_url(&self) -> String {
+        format!("https://{}:{}", self.host, self.port)
     }
 }
 
@@ -98,7 +101,7 @@ impl Target {
 pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Failure> {
     let begun = Instant::now();
     match timeout(ATTEMPT_TIMEOUT, write(http, message)).await {
-        Ok(written) => written.map(|name| super::done(StatusCode::CREATED, &name, begun.elapsed())),
+        Ok(written) => written.map(|name| done(StatusCode::CREATED, &name, begun.elapsed())),
         Err(_) => Err(Failure::Timeout(format!(
             "the server did not finish within {} s",
             ATTEMPT_TIMEOUT.as_secs()
@@ -141,7 +144,7 @@ async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<PinnedHostK
 }
 
 async fn write(http: &Outbound, message: &Message) -> Result<String, Failure> {
-    let target = Target::new(&message.configuration).map_err(Failure::Permanent)?;
+    let target = Target::new(&message.configuration)?;
     let (session, sftp) = connect(http, &target).await?;
     let broken = |error: &dyn std::fmt::Display| Failure::Rejected(format!("SFTP: {error}"));
     let name = format!("{}/{}", target.folder, message.file_name());

@@ -21,32 +21,27 @@ impl From<Outcome> for Verdict {
     }
 }
 
-impl Verdict {
-    /// Classifies a response or failure. `retries` is the message's `max_retries`.
-    pub(super) fn of(result: &Result<Reply, Failure>, retries: Option<i64>) -> Self {
-        match result {
-            Ok(reply) => outcome_of(reply, retries).into(),
-            Err(failure) => Self::of_failure(failure, retries),
+/// Classifies a response or failure. `retries` is the message's `max_retries`.
+pub(super) fn classify(result: &Result<Reply, Failure>, retries: Option<i64>) -> Verdict {
+    let failure = match result {
+        Ok(reply) => return outcome_of(reply, retries).into(),
+        Err(failure) => failure,
+    };
+    let error = storable(&failure.to_string());
+    match failure {
+        Failure::Permanent(_) => Outcome::Dead { error }.into(),
+        Failure::Rejected(_) => failed(error, retries).into(),
+        Failure::Deferred(_) => failed(error, None).into(),
+        Failure::Outage(_) => Outcome::Unavailable {
+            error,
+            retry_after: None,
         }
-    }
-
-    fn of_failure(failure: &Failure, retries: Option<i64>) -> Self {
-        let error = storable(&failure.to_string());
-        match failure {
-            Failure::Permanent(_) => Outcome::Dead { error }.into(),
-            Failure::Rejected(_) => failed(error, retries).into(),
-            Failure::Deferred(_) => failed(error, None).into(),
-            Failure::Outage(_) => Outcome::Unavailable {
-                error,
-                retry_after: None,
-            }
-            .into(),
-            // The message may have arrived, so the attempt counts against `max_retries`.
-            Failure::Timeout(_) => Self {
-                outcome: failed(error, retries),
-                lane: LaneHealth::Down { retry_after: None },
-            },
-        }
+        .into(),
+        // The message may have arrived, so the attempt counts against `max_retries`.
+        Failure::Timeout(_) => Verdict {
+            outcome: failed(error, retries),
+            lane: LaneHealth::Down { retry_after: None },
+        },
     }
 }
 
@@ -97,7 +92,7 @@ mod tests {
                 body: bytes::Bytes::new(),
                 took: Duration::ZERO,
             };
-            Verdict::of(&Ok(reply), Some(3))
+            classify(&Ok(reply), Some(3))
         };
         for status in 200..600 {
             let verdict = verdict(status);
@@ -129,7 +124,7 @@ mod tests {
             (Failure::Timeout(why()), failed(why(), Some(3)), true),
             (Failure::Outage(why()), outage, true),
         ] {
-            let verdict = Verdict::of(&Err(failure), Some(3));
+            let verdict = classify(&Err(failure), Some(3));
             assert_eq!((pauses(&verdict), verdict.outcome), (is_paused, outcome));
         }
     }

@@ -116,12 +116,7 @@ async fn old_secrets_sign_for_a_day_too() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     let registered = distributor.register("shop", &receiver.url(), &[]).await;
-    let path = |what: &str| {
-        format!(
-            "/destinations/{}/{what}",
-            registered["destination_id"].as_str().unwrap()
-        )
-    };
+    let path = |what: &str| format!("/destinations/{}/{what}", registered.destination_id);
     // A caller who got no answer asks again.
     distributor
         .call(Method::POST, &path("rotate-secret"), Value::Null)
@@ -130,11 +125,11 @@ async fn old_secrets_sign_for_a_day_too() {
         .call(Method::POST, &path("rotate-secret"), Value::Null)
         .await;
     assert_eq!(status, 200);
-    assert_ne!(rotated["secret"], registered["secret"]);
+    assert_ne!(rotated["secret"], registered.secret);
     assert_eq!(distributor.call(Method::POST, &path("test"), Value::Null).await.0, 200);
     let test = &receiver.wait_for(1).await[0];
     assert_eq!(test.body["type"], "test");
-    assert!(test.is_signed_with(&registered["secret"]) && test.is_signed_with(&rotated["secret"]));
+    assert!(test.is_signed_with(&registered.secret) && test.is_signed_with(rotated["secret"].as_str().unwrap()));
     let list = distributor.get("/destinations/list").await;
     assert!(
         !list.to_string().contains("whsec_"),
@@ -168,8 +163,8 @@ async fn a_health_check_sees_a_receiver_go_and_come() {
     let receiver = Receiver::start().await;
     let check =
         |url: &str| json!({ "health_check": { "endpoint": url, "interval_seconds": 10, "timeout_seconds": 5 } });
-    let id = distributor.register("shop", &receiver.url(), &[]).await["destination_id"].clone();
-    let path = format!("/destinations/{}", id.as_str().unwrap());
+    let id = distributor.register("shop", &receiver.url(), &[]).await.destination_id;
+    let path = format!("/destinations/{id}");
     let change = |body: Value| distributor.call(Method::PUT, &path, body);
     let health = async |expected: &str| {
         super::eventually(expected, async || {
@@ -199,7 +194,7 @@ async fn a_destination_that_tests_itself_comes_to_an_end() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     let registered = distributor.register("mirror", &receiver.url(), &[]).await;
-    let path = format!("/destinations/{}", registered["destination_id"].as_str().unwrap());
+    let path = format!("/destinations/{}", registered.destination_id);
     let endpoint = format!("http://{}/api/v1{path}/test", distributor.address());
     let change = json!({ "configuration": { "endpoint": endpoint } });
     assert_eq!(distributor.call(Method::PUT, &path, change).await.0, 200);
@@ -212,5 +207,5 @@ async fn a_destination_that_tests_itself_comes_to_an_end() {
         (list["summary"]["failed_distributions"] == 1).then_some(list)
     })
     .await;
-    assert_eq!(list["pagination"]["total_count"], requests::chain::WEBHOOKS_MAX + 1);
+    assert_eq!(list["pagination"]["total_count"], api_common::chain::WEBHOOKS_MAX + 1);
 }

@@ -27,7 +27,7 @@ async fn a_missing_key_is_not_replaced_while_a_destination_needs_it() {
     let shop = distributor.register("shop", &receiver.url(), &[]).await;
     lose_and_restore_the_key(&mut distributor).await;
     distributor.submit("shop", json!(1), json!({})).await;
-    assert!(receiver.wait_for(1).await[0].is_signed_with(&shop["secret"]));
+    assert!(receiver.wait_for(1).await[0].is_signed_with(&shop.secret));
 }
 
 #[tokio::test(flavor = "multi_thread")]

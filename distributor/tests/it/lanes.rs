@@ -127,7 +127,7 @@ async fn a_webhook_that_leads_back_to_the_distributor_ends() {
     .await;
     assert!(distributor.error_of(&last).await.contains("chain is too long"));
     let all = distributor.get("/distribution/list").await;
-    assert_eq!(all["pagination"]["total_count"], requests::chain::WEBHOOKS_MAX + 1);
+    assert_eq!(all["pagination"]["total_count"], api_common::chain::WEBHOOKS_MAX + 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 
 use access::{ADMIN, CUSTOMER};
+use distributor_api::destination::{DestinationList, DestinationWithSecret, HealthStatus};
 use reqwest::Method;
 use russh::keys::{Algorithm, PrivateKey};
 use serde_json::{Value, json};
@@ -42,8 +43,8 @@ fn subscription(url: &str) -> Value {
 }
 
 /// Sends a test message to a registered destination. Returns the distribution's id.
-async fn send_test(distributor: &Distributor, registered: &Value) -> String {
-    let path = format!("/destinations/{}/test", registered["destination_id"].as_str().unwrap());
+async fn send_test(distributor: &Distributor, registered: &DestinationWithSecret) -> String {
+    let path = format!("/destinations/{}/test", registered.destination_id);
     let (status, sent) = distributor.call(Method::POST, &path, Value::Null).await;
     assert_eq!(status, 200, "{sent}");
     sent["distribution_id"].as_str().unwrap().to_owned()
@@ -77,17 +78,18 @@ async fn a_customer_reaches_no_internal_address_by_number_or_by_name() {
         destination["health_check"] = json!({ "endpoint": format!("https://{by_name}/") });
         let (status, registered) = post("/destinations/register", destination).await;
         assert_eq!(status, 201, "{registered}");
+        let registered = serde_json::from_value(registered).unwrap();
         let error = distributor.error_of(&send_test(&distributor, &registered).await).await;
-        assert!(error.contains("internal address"), "{registered}: {error}");
+        assert!(error.contains("internal address"), "{}: {error}", registered.name);
     }
     let (status, response) = post("/reporting/subscribe", subscription(&format!("https://{by_name}/"))).await;
     assert_eq!(status, 201, "{response}");
     eventually("the report and all health checks have failed", async || {
         let reports = distributor.get("/distribution/list?status=failed").await;
-        let list = distributor.get("/destinations/list").await;
-        let mut all = list["destinations"].as_array().unwrap().iter();
+        let list: DestinationList = distributor.get_as("/destinations/list").await;
+        let mut all = list.destinations.iter();
         let has_failed = reports["pagination"]["total_count"].as_u64() > Some(4);
-        (has_failed && all.all(|one| one["health_status"] == "unhealthy")).then_some(())
+        (has_failed && all.all(|one| one.health_status == HealthStatus::Unhealthy)).then_some(())
     })
     .await;
 
@@ -117,7 +119,7 @@ async fn staff_and_rows_without_a_creator_keep_their_reach() {
         .await;
 
     // An address that a customer chooses does not inherit that reach.
-    let path = format!("/destinations/{}", shop["destination_id"].as_str().unwrap());
+    let path = format!("/destinations/{}", shop.destination_id);
     let moved = json!({ "configuration": { "endpoint": receiver.url() + "/other" } });
     assert_eq!(distributor.call(Method::PUT, &path, moved).await.0, 400);
 }

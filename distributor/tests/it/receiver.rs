@@ -31,10 +31,8 @@ impl Received {
     }
 
     /// Whether one of its signatures was made with this secret. Written from the specification, not with our own code.
-    pub(crate) fn is_signed_with(&self, secret: &Value) -> bool {
-        let key = BASE64_STANDARD
-            .decode(secret.as_str().unwrap().strip_prefix("whsec_").unwrap())
-            .unwrap();
+    pub(crate) fn is_signed_with(&self, secret: &str) -> bool {
+        let key = BASE64_STANDARD.decode(secret.strip_prefix("whsec_").unwrap()).unwrap();
         let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
         let signed = format!(
             "{}.{}.{}",

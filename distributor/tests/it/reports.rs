@@ -225,7 +225,7 @@ async fn a_missed_objective_is_told_at_once() {
         receiver.received().into_iter().next()
     })
     .await;
-    assert!(told.is_signed_with(&registered["secret"]));
+    assert!(told.is_signed_with(&registered.secret));
     let missed = &told.body["data"]["missed"][0];
     // The period may have ended before the last orders. 20 are needed for a verdict.
     assert!(

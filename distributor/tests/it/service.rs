@@ -4,9 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use access::Secret;
+use distributor_api::destination::DestinationWithSecret;
 use jobs::testing::Server;
 use kv_client::testing::FakeKv;
 use reqwest::Method;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service::testing::Process;
 use tempfile::TempDir;
@@ -191,8 +193,11 @@ impl Distributor {
         answer
     }
 
-    /// Registers a destination. Returns the answer.
-    pub(crate) async fn register(&self, name: &str, endpoint: &str, events: &[&str]) -> Value {
+    pub(crate) async fn get_as<T: DeserializeOwned>(&self, path: &str) -> T {
+        serde_json::from_value(self.get(path).await).unwrap()
+    }
+
+    pub(crate) async fn register(&self, name: &str, endpoint: &str, events: &[&str]) -> DestinationWithSecret {
         let body = json!({
             "name": name,
             "protocol": "REST",
@@ -200,7 +205,7 @@ impl Distributor {
         });
         let (status, answer) = self.call(Method::POST, "/destinations/register", body).await;
         assert_eq!(status, 201, "{answer}");
-        answer
+        serde_json::from_value(answer).unwrap()
     }
 
     /// Submits a distribution. Returns its id.

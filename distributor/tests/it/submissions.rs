@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use distributor_api::audit::{AuditAction, AuditLog};
+use distributor_api::distribution::BatchDetails;
 use reqwest::Method;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
@@ -15,7 +18,7 @@ async fn failures_are_repeated_under_one_id_until_it_arrives() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     receiver.answer_with(&[500, 500]);
-    let secret = distributor.register("shop", &receiver.url(), &[]).await["secret"].clone();
+    let secret = distributor.register("shop", &receiver.url(), &[]).await.secret;
     let callback = Receiver::start().await;
     let id = distributor
         .submit("shop", json!({ "n": 1 }), json!({ "callback_url": callback.url() }))
@@ -178,7 +181,7 @@ async fn urgent_ones_overtake_and_lists_count() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     let registered = distributor.register("shop", &receiver.url(), &[]).await;
-    let path = format!("/destinations/{}", registered["destination_id"].as_str().unwrap());
+    let path = format!("/destinations/{}", registered.destination_id);
     let pause = |status: &str| distributor.call(Method::PUT, &path, json!({ "status": status }));
     assert_eq!(pause("maintenance").await.0, 200);
     let one = |n: i64, priority: &str| json!({ "data_type": "report", "priority": priority, "payload": n, "destinations": [{ "name": "shop" }] });
@@ -220,10 +223,7 @@ async fn all_that_failed_in_a_period_can_be_replayed() {
         let id = distributor.submit("shop", json!(n), json!({ "max_retries": 0 })).await;
         distributor.status(&id, "failed").await;
     }
-    let path = format!(
-        "/destinations/{}/replay",
-        registered["destination_id"].as_str().unwrap()
-    );
+    let path = format!("/destinations/{}/replay", registered.destination_id);
     let replay = |from: &str| distributor.call(Method::POST, &path, json!({ "from": from }));
     assert_eq!(replay("2999-01-01").await, (200, json!({ "replayed": 0 })));
     assert_eq!(replay("soon").await.0, 400);
@@ -294,17 +294,12 @@ async fn the_audit_log_tells_who_did_what() {
     distributor.register("shop", &receiver.url(), &[]).await;
     let id = distributor.submit("shop", json!(1), json!({})).await;
     distributor.status(&id, "completed").await;
-    let log = distributor
-        .get("/distribution/audit?from_date=2026-01-01&limit=3")
+    let log: AuditLog = distributor
+        .get_as("/distribution/audit?from_date=2026-01-01&limit=3")
         .await;
-    let actions: Vec<&str> = log["entries"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|one| one["action"].as_str().unwrap())
-        .collect();
-    assert_eq!(actions, ["submit", "register"], "{log}");
-    assert_eq!(log["entries"][0]["resource_id"], json!(id));
+    let actions: Vec<_> = log.entries.iter().map(|one| one.action).collect();
+    assert_eq!(actions, [AuditAction::Submit, AuditAction::Register], "{log:?}");
+    assert_eq!(log.entries[0].resource_id, id);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -325,12 +320,8 @@ async fn a_batch_is_sent_one_after_the_other_and_stops_at_a_failure() {
         (&told["type"], &told["data"]["status"]),
         (&json!("batch.completed"), &json!("failed"))
     );
-    let statuses: Vec<&str> = told["data"]["distributions"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|one| one["status"].as_str().unwrap())
-        .collect();
+    let batch = BatchDetails::deserialize(&told["data"]).unwrap();
+    let statuses: Vec<_> = batch.distributions.iter().map(|one| one.status.name()).collect();
     assert_eq!(statuses, ["completed", "completed", "failed", "cancelled", "cancelled"]);
     let numbers: Vec<Value> = receiver.received().iter().map(|one| one.body["data"].clone()).collect();
     assert_eq!(numbers, [json!(0), json!(1), json!(2)]);
@@ -341,7 +332,7 @@ async fn a_replay_or_a_change_does_not_disturb_the_order_of_a_batch() {
     let distributor = Distributor::start().await;
     let (receiver, caller) = (Receiver::start().await, Receiver::start().await);
     let shop = distributor.register("shop", &receiver.url(), &[]).await;
-    let shop = format!("/destinations/{}", shop["destination_id"].as_str().unwrap());
+    let shop = format!("/destinations/{}", shop.destination_id);
     // The first one fails, and the second one has to wait.
     receiver.answer_with(&[400, 503]);
     let one = |n: usize| json!({ "data_type": "tick", "payload": n, "destinations": [{ "name": "shop" }], "options": { "max_retries": 0 } });

@@ -31,10 +31,7 @@ async fn a_period_includes_its_last_day() {
     assert_eq!((status, &error["details"]["field"]), (400, &json!("to_date")));
 
     let day = day_of("completed_at");
-    let path = format!(
-        "/destinations/{}/replay",
-        registered["destination_id"].as_str().unwrap()
-    );
+    let path = format!("/destinations/{}/replay", registered.destination_id);
     let replayed = distributor
         .call(Method::POST, &path, json!({ "from": day, "to": day }))
         .await;

@@ -35,10 +35,7 @@ async fn a_misspelling_that_would_widen_the_effect_is_rejected() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     let registered = distributor.register("shop", &receiver.url(), &["*"]).await;
-    let replay = format!(
-        "/destinations/{}/replay",
-        registered["destination_id"].as_str().unwrap()
-    );
+    let replay = format!("/destinations/{}/replay", registered.destination_id);
     let (shop, events) = (json!([{ "name": "shop" }]), json!({ "events": ["test"] }));
     let (invoice, subscription) = (invoice(), subscription(&receiver));
     let batch = json!({ "distributions": [invoice] });
@@ -91,10 +88,10 @@ async fn a_misspelling_that_would_widen_the_effect_is_rejected() {
 async fn what_has_no_effect_is_accepted_with_a_warning() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
-    let registered = distributor
-        .register("shop", &receiver.url(), &["delivery_*", "invoice"])
-        .await;
-    assert_eq!(registered.get("warnings"), None);
+    let configuration = json!({ "endpoint": receiver.url(), "events": ["delivery_*", "invoice"] });
+    let shop = json!({ "name": "shop", "protocol": "REST", "configuration": configuration });
+    let (status, registered) = distributor.call(Method::POST, "/destinations/register", shop).await;
+    assert_eq!((status, registered.get("warnings")), (201, None));
     let (invoice, live) = (invoice(), subscription(&receiver));
     for (path, body) in [(SUBMIT, &invoice), (SUBSCRIBE, &live)] {
         let (_, response) = distributor.call(Method::POST, path, body.clone()).await;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use distributor_api::subscription::Format;
 use http::StatusCode;
 use lettre::Address;
 use lettre::message::header::ContentType;
@@ -17,7 +18,9 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use self::server::{Server, own_name};
-use super::{Failure, Format, Message, done, readable};
+use super::failure::{Failure, bad_endpoint};
+use super::message::{Message, done};
+use super::readable;
 
 /// Timeout for a connection: waiting for a free one, TLS and login.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -101,12 +104,10 @@ impl Mailer {
     }
 }
 
-/// Checks an e-mail address. Returns what is wrong.
-pub(super) fn check(address: &str) -> Result<(), String> {
-    match address.parse::<Address>() {
-        Ok(_) => Ok(()),
-        Err(error) => Err(format!("{address:?} is no e-mail address: {error}")),
-    }
+/// Validates an e-mail address.
+pub(super) fn check(address: &str) -> error::Result<()> {
+    let parsed = address.parse::<Address>().map(drop);
+    parsed.map_err(|error| bad_endpoint(format!("{address:?} is no e-mail address: {error}")))
 }
 
 fn too_slow(limit: Duration) -> String {

@@ -183,7 +183,7 @@ pub struct DestinationSummary {
     /// Deliveries that arrived.
     pub usage_count: u64,
     pub tags: Vec<String>,
-    /// Missing in the responses of releases that do not record creators.
+    // The command line may talk to a release that does not record creators.
     #[serde(default)]
     pub creator: Creator,
 }

@@ -22,6 +22,7 @@ pub struct Rule {
     pub description: String,
     /// Rules with higher numbers run first. Where several rules set the same thing, the first one counts.
     #[serde(default)]
+    #[schemars(range(min = i32::MIN, max = i32::MAX))]
     pub priority: i32,
     #[serde(default = "enabled_by_default")]
     pub enabled: bool,

@@ -54,14 +54,14 @@ named_enum! {
 }
 
 named_enum! {
-    /// How reports reach the subscriber.
+    /// How reports reach the subscriber. `DASHBOARD_NOTIFICATION` is the stream. The address of `SFTP` names a registered
+    /// destination, which has the server and the login.
+    // With doc comments on the variants, the schema of a map would not list its keys.
     pub enum Channel {
         Email = "EMAIL",
         ApiWebhook = "API_WEBHOOK",
         SlackIntegration = "SLACK_INTEGRATION",
-        /// Its address names a registered destination, which has the server and the login.
         Sftp = "SFTP",
-        /// The stream.
         DashboardNotification = "DASHBOARD_NOTIFICATION",
     }
 }

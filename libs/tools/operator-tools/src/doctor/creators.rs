@@ -1,27 +1,12 @@
 //! Lists the distributor's rows that have no creator. Customers of their tenant can see them.
 
+use distributor_api::destination::{Unassigned, WithoutCreator};
 use http_client::Credentials;
-use serde::Deserialize;
 
 use super::finding::Finding;
 use crate::gateway::Gateway;
 
 const PATH: &str = "/api/v1/distribution/without-creator";
-
-/// The response of [`PATH`].
-#[derive(Debug, Deserialize)]
-struct Unassigned {
-    destinations: Vec<Row>,
-    subscriptions: Vec<Row>,
-    rules: Vec<Row>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Row {
-    tenant: String,
-    id: String,
-    name: String,
-}
 
 /// Asks the distributor, or lb if the distributor's port is not published.
 pub(super) async fn examine(host: &str, running: &[(&str, u16)], credentials: &Credentials) -> Vec<Finding> {
@@ -31,10 +16,10 @@ pub(super) async fn examine(host: &str, running: &[(&str, u16)], credentials: &C
     };
     let ask = async || {
         let server = Gateway::with_credentials(&format!("http://{host}:{port}"), credentials)?;
-        server.get::<Unassigned>(PATH).await
+        server.get::<WithoutCreator>(PATH).await
     };
     match ask().await {
-        Ok(rows) => rows.findings(),
+        Ok(rows) => findings(&rows),
         // An installation need not have a distributor behind lb.
         Err(_) if port_of("distributor").is_none() => Vec::new(),
         Err(error) => vec![Finding::hint(
@@ -45,43 +30,41 @@ pub(super) async fn examine(host: &str, running: &[(&str, u16)], credentials: &C
     }
 }
 
-impl Unassigned {
-    fn findings(&self) -> Vec<Finding> {
-        const ASSIGN: &str = r#"with "creator":"staff" or "customer""#;
-        const EXPOSED: &str = "customers can change it, and it gets the staff's events and networks";
-        let hint = |kind: &str, row: &Row, exposure: &str, advice: String| {
-            let found = format!(
-                "{kind} {:?} of the tenant {:?} has no creator: {exposure}",
-                row.name, row.tenant
-            );
-            Finding::hint("creator", found, advice)
-        };
-        let destinations = self.destinations.iter().map(|row| {
-            hint(
-                "destination",
-                row,
-                EXPOSED,
-                format!("PUT /api/v1/destinations/{} {ASSIGN}", row.id),
-            )
-        });
-        let subscriptions = self.subscriptions.iter().map(|row| {
-            hint(
-                "subscription",
-                row,
-                EXPOSED,
-                format!("send it to POST /api/v1/reporting/subscribe again, {ASSIGN}"),
-            )
-        });
-        let rules = self.rules.iter().map(|row| {
-            hint(
-                "rule",
-                row,
-                "customers can read it",
-                "send it to PUT /api/v1/distribution/rules again".to_owned(),
-            )
-        });
-        destinations.chain(subscriptions).chain(rules).collect()
-    }
+fn findings(rows: &WithoutCreator) -> Vec<Finding> {
+    const ASSIGN: &str = r#"with "creator":"staff" or "customer""#;
+    const EXPOSED: &str = "customers can change it, and it gets the staff's events and networks";
+    let hint = |kind: &str, row: &Unassigned, exposure: &str, advice: String| {
+        let found = format!(
+            "{kind} {:?} of the tenant {:?} has no creator: {exposure}",
+            row.name, row.tenant
+        );
+        Finding::hint("creator", found, advice)
+    };
+    let destinations = rows.destinations.iter().map(|row| {
+        hint(
+            "destination",
+            row,
+            EXPOSED,
+            format!("PUT /api/v1/destinations/{} {ASSIGN}", row.id),
+        )
+    });
+    let subscriptions = rows.subscriptions.iter().map(|row| {
+        hint(
+            "subscription",
+            row,
+            EXPOSED,
+            format!("send it to POST /api/v1/reporting/subscribe again, {ASSIGN}"),
+        )
+    });
+    let rules = rows.rules.iter().map(|row| {
+        hint(
+            "rule",
+            row,
+            "customers can read it",
+            "send it to PUT /api/v1/distribution/rules again".to_owned(),
+        )
+    });
+    destinations.chain(subscriptions).chain(rules).collect()
 }
 
 #[cfg(test)]

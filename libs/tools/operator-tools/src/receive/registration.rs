@@ -1,7 +1,11 @@
 //! Lets a service know where the receiver is.
 
 use anyhow::{Context, bail};
+use distributor_api::destination::{
+    ConfigurationChange, DestinationChange, DestinationList, DestinationStatus, DestinationWithSecret, Protocol,
+};
 use http_client::Method;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::gateway::Gateway;
@@ -32,18 +36,22 @@ pub(super) async fn of_webhooks(
     events: &[String],
 ) -> anyhow::Result<(String, Registration)> {
     let api = "/api/v1/destinations";
-    let body = json!({
-        "name": NAME,
-        "protocol": "REST",
-        "status": "active",
-        "configuration": { "endpoint": endpoint, "events": events },
+    let body = json!(DestinationChange {
+        name: Some(NAME.to_owned()),
+        protocol: Some(Protocol::Rest),
+        status: Some(DestinationStatus::Active),
+        configuration: Some(ConfigurationChange {
+            endpoint: Some(endpoint.to_owned()),
+            events: Some(events.to_vec()),
+            ..ConfigurationChange::default()
+        }),
+        ..DestinationChange::default()
     });
-    let known = lb.call(Method::GET, &format!("{api}/list"), &Value::Null).await?;
-    let mut known = known["destinations"].as_array().into_iter().flatten();
-    let registered = match known.find(|destination| destination["name"] == NAME) {
+    let known = DestinationList::deserialize(lb.call(Method::GET, &format!("{api}/list"), &Value::Null).await?)?;
+    let registered = match known.destinations.iter().find(|destination| destination.name == NAME) {
         None => show_warnings(lb.call(Method::POST, &format!("{api}/register"), &body).await?),
         Some(old) => {
-            let old = format!("{api}/{}", old["destination_id"].as_str().unwrap_or_default());
+            let old = format!("{api}/{}", old.destination_id);
             // The secret of the earlier run was not kept, so get a new one.
             let rotated = lb
                 .call(Method::POST, &format!("{old}/rotate-secret"), &Value::Null)
@@ -52,14 +60,17 @@ pub(super) async fn of_webhooks(
             rotated
         }
     };
-    let text = |name: &str| registered[name].as_str().unwrap_or_default().to_owned();
+    let registered = DestinationWithSecret::deserialize(registered)?;
     let registration = Registration {
         lb,
         method: Method::PUT,
-        path: format!("{api}/{}", text("destination_id")),
-        body: json!({ "status": "deprecated" }),
+        path: format!("{api}/{}", registered.destination_id),
+        body: json!(DestinationChange {
+            status: Some(DestinationStatus::Deprecated),
+            ..DestinationChange::default()
+        }),
     };
-    Ok((text("secret"), registration))
+    Ok((registered.secret, registration))
 }
 
 /// Prints the warnings of a response, such as that of an event name which matches nothing. Returns the response.

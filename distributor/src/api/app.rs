@@ -1,0 +1,88 @@
+//! What the handlers share.
+
+use std::sync::Arc;
+
+use api_common::chain::Chain;
+use axum::extract::{FromRequestParts, State};
+use distributor_api::Creator;
+use http::request::Parts;
+use service::Tasks;
+use service::auth::Principal;
+use service::http::route::{Input, Route};
+use service::http::{ApiError, detached};
+use tokio::sync::watch;
+
+use crate::channels::Channels;
+use crate::model::caller::Caller;
+use crate::operations::{Context, Storage};
+use crate::orders::Interest;
+use crate::reporting::Generator;
+use crate::stream::Streams;
+
+pub(super) type AppState = State<Arc<App>>;
+pub(super) type AppRoute = Route<Arc<App>>;
+pub(super) type Result<T, E = ApiError> = std::result::Result<T, E>;
+
+#[derive(Debug)]
+pub(crate) struct App {
+    pub(crate) storage: Storage,
+    pub(crate) channels: Channels,
+    pub(crate) reports: Generator,
+    pub(crate) interest: Arc<Interest>,
+    pub(crate) streams: Arc<Streams>,
+    /// Whether the database has room.
+    pub(crate) room: watch::Receiver<bool>,
+    pub(crate) tasks: Tasks,
+}
+
+impl App {
+    /// Rejects new distributions while the database is full.
+    pub(super) fn require_room(&self) -> Result<()> {
+        if *self.room.borrow() {
+            return Ok(());
+        }
+        let full = "the database has reached KEEP_MAX_GB, and nothing in it has ended";
+        Err(ApiError::unavailable(full).retry_after_sec(10))
+    }
+
+    /// Runs a transaction that may change who wants order events, and then [`Self::refresh_interest`], even if the client disconnects.
+    pub(super) async fn write_subscribers<T: Send + 'static>(
+        self: Arc<Self>,
+        work: impl FnMut(&mut Context<'_>) -> error::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        detached(async move {
+            let written = self.storage.write(work).await?;
+            self.refresh_interest().await;
+            Ok(written)
+        })
+        .await
+    }
+
+    /// Starts or stops following the orders.
+    ///
+    /// A failure must not fail the request, whose change is committed. The next sweep looks again, and the events wait in the KV.
+    pub(super) async fn refresh_interest(&self) {
+        if let Err(error) = self.interest.refresh().await {
+            tracing::warn!(%error, "order events may be late: the subscribers cannot be read");
+        }
+    }
+}
+
+impl Input for Caller {}
+
+impl<S: Sync> FromRequestParts<S> for Caller {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self> {
+        let Ok(principal) = Principal::from_request_parts(parts, state).await;
+        Ok(Self {
+            tenant: principal.tenant.as_str().into(),
+            creator: if principal.is_customer() {
+                Creator::Customer
+            } else {
+                Creator::Staff
+            },
+            chain: Chain::from_headers(&parts.headers)?,
+        })
+    }
+}

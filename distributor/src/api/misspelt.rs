@@ -1,0 +1,131 @@
+//! Rejects a request that probably misspells or misplaces a field which limits its effect.
+//!
+//! Other unknown fields only get a warning.
+
+use api_common::nearest;
+use service::http::{ApiError, Warnings};
+
+/// A field or parameter without which a request does more.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LimitingField {
+    /// Its path.
+    field: &'static str,
+    /// What other APIs call it: in the singular, in lower case, without separators.
+    synonyms: &'static [&'static str],
+    /// What would happen without it.
+    otherwise: &'static str,
+}
+
+/// Names for the event types or the condition of a filter.
+const FILTER_SYNONYMS: &[&str] = &[
+    "filter",
+    "condition",
+    "when",
+    "where",
+    "if",
+    "match",
+    "event",
+    "eventtype",
+    "filtertype",
+    "datatype",
+    "type",
+    "topic",
+];
+
+pub(super) const DESTINATIONS: LimitingField = LimitingField {
+    field: "destinations",
+    synonyms: &["to", "target", "recipient", "receiver", "endpoint"],
+    otherwise: "everybody who wants this data_type would get it",
+};
+pub(super) const CONDITIONS: LimitingField = LimitingField {
+    field: "conditions",
+    synonyms: FILTER_SYNONYMS,
+    otherwise: "the rule would apply to more events",
+};
+pub(super) const ENABLED: LimitingField = LimitingField {
+    field: "enabled",
+    synonyms: &["disabled", "isenabled"],
+    otherwise: "the rule would be enabled",
+};
+pub(super) const FILTERS: LimitingField = LimitingField {
+    field: "filters",
+    synonyms: FILTER_SYNONYMS,
+    otherwise: "the subscription would cover more events",
+};
+pub(super) const SCHEDULE: LimitingField = LimitingField {
+    field: "delivery_preferences.schedule",
+    synonyms: &["cron"],
+    otherwise: "the subscription would send in real time",
+};
+pub(super) const STATUS: LimitingField = LimitingField {
+    field: "status",
+    synonyms: &["paused"],
+    otherwise: "the subscription would be active",
+};
+pub(super) const REPORT_TYPES: LimitingField = LimitingField {
+    field: "report_types",
+    synonyms: FILTER_SYNONYMS,
+    otherwise: "the stream would have every type",
+};
+pub(super) const SUBSCRIPTION_ID: LimitingField = LimitingField {
+    field: "subscription_id",
+    synonyms: &[],
+    otherwise: "the stream would have everything",
+};
+pub(super) const TO: LimitingField = LimitingField {
+    field: "to",
+    synonyms: &["todate", "until", "before", "end", "enddate"],
+    otherwise: "everything up to now would be sent again",
+};
+
+impl LimitingField {
+    /// Rejects the request if one of its unknown names probably stands for this field.
+    pub(super) fn reject(self, warnings: &Warnings) -> Result<(), ApiError> {
+        // Query parameters count too. This does nothing if the handler has declared its own.
+        warnings.parameters(&[]);
+        // Rejects a request whose unknown names are too many to be listed.
+        warnings.reject_misspelt(&[])?;
+        let Some(path) = warnings.unknown_paths().into_iter().find(|path| self.is_meant_by(path)) else {
+            return Ok(());
+        };
+        let Self { field, otherwise, .. } = self;
+        let detail = format!("{path:?} is unknown; did you mean {field:?}? Nothing was done, because {otherwise}");
+        Err(ApiError::malformed(detail).with_field(path))
+    }
+
+    fn is_meant_by(self, path: &str) -> bool {
+        let (parent, name) = path.rsplit_once('.').unwrap_or(("", path));
+        // Metadata describe the payload, which may have a destination of its own.
+        if parent.ends_with("metadata") || parent.contains("destinations[") {
+            return false;
+        }
+        let own_name = self.field.rsplit('.').next().unwrap_or(self.field);
+        let plain = name.to_lowercase().replace(['_', '-'], "");
+        nearest(name, &[own_name]).is_some() || self.synonyms.contains(&plain.trim_end_matches('s'))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_stand_for_a_limiting_field() {
+        for (limiting, path, is_meant) in [
+            (DESTINATIONS, "destination", true),
+            (DESTINATIONS, "Recipients", true),
+            (DESTINATIONS, "options.destinations", true),
+            (DESTINATIONS, "distributions[3].destination_ids", true),
+            (DESTINATIONS, "description", false),
+            (DESTINATIONS, "distribution_id", false),
+            (DESTINATIONS, "metadata.destination", false),
+            (CONDITIONS, "eventTypes", true),
+            (CONDITIONS, "rule_type", false),
+            (FILTERS, "subscriber_type", false),
+            (SCHEDULE, "schedule", true),
+            (TO, "to_date", true),
+        ] {
+            assert_eq!(limiting.is_meant_by(path), is_meant, "{path}");
+        }
+    }
+}

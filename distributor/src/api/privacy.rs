@@ -1,0 +1,68 @@
+//! `/distribution/export` and `/distribution/erase`
+
+use axum::extract::State;
+use distributor_api::privacy::{Erased, Export, Person};
+use error::Error;
+use service::auth::Right;
+use service::http::route::post;
+use service::http::{ApiError, Json, Warnings, detached};
+
+use super::app::{AppRoute, AppState, Result};
+use crate::model::caller::Caller;
+use crate::model::submission::check_person;
+use crate::operations::{Storage, privacy};
+
+pub(super) fn routes() -> [AppRoute; 2] {
+    [
+        post("/distribution/export", Right::Admin, export).doc("exportPerson", "Export what is stored about a person"),
+        post("/distribution/erase", Right::Admin, erase).doc("erasePerson", "Erase what is stored about a person"),
+    ]
+}
+
+async fn export(State(app): AppState, caller: Caller, Json(person): Json<Person>) -> Result<Json<Export>> {
+    check_person("data_subject", &person.data_subject)?;
+    let page = app.storage.read(move |cx| privacy::export(cx, &caller.tenant, &person));
+    Ok(Json(page.await?))
+}
+
+async fn erase(
+    State(app): AppState,
+    caller: Caller,
+    warnings: Warnings,
+    Json(mut person): Json<Person>,
+) -> Result<Json<Erased>> {
+    if person.after.take().is_some() {
+        warnings.add("after has no effect; everything about the person is erased");
+    }
+    check_person("data_subject", &person.data_subject)?;
+    let erased = detached(erase_all(app.storage.clone(), caller, person)).await?;
+    Ok(Json(Erased { erased }))
+}
+
+/// Erases in several transactions, and then removes the traces from the database's files.
+async fn erase_all(storage: Storage, caller: Caller, person: Person) -> Result<usize> {
+    let mut erased = 0;
+    loop {
+        let (owner, person) = (caller.tenant.clone(), person.clone());
+        let count = match storage.write(move |cx| privacy::erase(cx, &owner, &person)).await {
+            Err(error) if erased > 0 => return Err(partly_erased(erased, &error)),
+            count => count?,
+        };
+        erased += count;
+        if count < privacy::ERASED_MAX {
+            break;
+        }
+    }
+    let scrubbed = storage.store.db.scrub().await;
+    scrubbed.map_err(|error| partly_erased(erased, &Error::from(error).into()))?;
+    Ok(erased)
+}
+
+/// The error of an `erase` that failed after some of its transactions were committed.
+fn partly_erased(erased: usize, cause: &ApiError) -> ApiError {
+    let detail = format!(
+        "{erased} distributions were erased, but data may remain; repeat the request. The cause: {}",
+        cause.detail
+    );
+    ApiError::outcome_unknown(detail).retry_after_sec(1)
+}

@@ -1,0 +1,190 @@
+//! Warns of the parts of a valid request that have no effect, or more effect than is likely meant.
+
+use std::collections::BTreeMap;
+
+use clock::Timestamp;
+use distributor_api::Creator;
+use distributor_api::destination::Protocol;
+use distributor_api::rule::Rule;
+use distributor_api::submission::Submission;
+use distributor_api::subscription::{Channel, Format, ReportType, Subscription, SubscriptionType};
+use expr::Json;
+use service::http::Warnings;
+
+use super::patterns::{self, Events};
+use crate::model::configuration::Configuration;
+use crate::model::destination::Destination;
+use crate::model::submission::configuration_of;
+use crate::model::subscription::{ChannelAddress, address, address_field, schedule};
+
+pub(super) fn of_destination(destination: &Destination, configuration: &Configuration, warnings: &Warnings) {
+    of_configuration("configuration.", configuration, warnings);
+    of_field_mapping(&destination.field_mapping, warnings);
+    let events = Events::Published(destination.creator);
+    patterns::warn("configuration.events", &configuration.events, events, warnings);
+}
+
+/// Warns of the fields that the protocol does not use. `prefix` comes before their names.
+fn of_configuration(prefix: &str, configuration: &Configuration, warnings: &Warnings) {
+    const HTTP: &[Protocol] = &[Protocol::Rest, Protocol::Slack];
+    const S3: &[Protocol] = &[Protocol::S3];
+    const SFTP: &[Protocol] = &[Protocol::Sftp];
+    for (field, is_set, protocols) in [
+        ("method", configuration.method != "POST", HTTP),
+        ("headers", !configuration.headers.is_empty(), HTTP),
+        ("region", configuration.region.is_some(), S3),
+        ("access_key", configuration.access_key.is_some(), S3),
+        ("secret_key", configuration.secret_key.is_some(), S3),
+        ("host_key", configuration.host_key.is_some(), SFTP),
+        ("password", configuration.password.is_some(), SFTP),
+        ("private_key", configuration.private_key.is_some(), SFTP),
+    ] {
+        if is_set && !protocols.contains(&configuration.protocol) {
+            let names: Vec<_> = protocols.iter().map(|protocol| protocol.name()).collect();
+            let (own, names) = (configuration.protocol.name(), names.join(" and "));
+            warnings.add(format!(
+                "{prefix}{field} has no effect with the protocol {own}; it is for {names}"
+            ));
+        }
+    }
+}
+
+/// Warns of mappings that overwrite what another mapping moves.
+fn of_field_mapping(renamed: &BTreeMap<String, String>, warnings: &Warnings) {
+    let mut sources = BTreeMap::new();
+    for (from, to) in renamed {
+        if let Some(earlier) = sources.insert(to, from) {
+            warnings.add(format!(
+                "transform_config.field_mapping: {earlier:?} and {from:?} share the target {to:?}; if a message has both, {earlier:?} is lost"
+            ));
+        }
+        if from < to && renamed.contains_key(to) {
+            warnings.add(format!(
+                "transform_config.field_mapping: {from:?} overwrites {to:?} before that is moved; mappings apply in the order of their sources"
+            ));
+        }
+    }
+}
+
+/// `prefix` comes before the names of the fields.
+pub(super) fn of_submission(prefix: &str, submission: &Submission, warnings: &Warnings) {
+    if submission.destinations.as_ref().is_some_and(Vec::is_empty) {
+        warnings.add(format!(
+                "{prefix}destinations is empty, which means everybody who wants this data_type; leave it out if that is meant"
+            ));
+    }
+    for (index, target) in submission.targets().iter().enumerate() {
+        let prefix = format!("{prefix}destinations[{index}].");
+        if let Some(configuration) = configuration_of(target) {
+            of_configuration(&prefix, &configuration, warnings);
+            continue;
+        }
+        let fields = [
+            ("protocol", target.protocol.is_some()),
+            ("method", target.method.is_some()),
+            ("headers", !target.headers.is_empty()),
+        ];
+        for (field, _) in fields.into_iter().filter(|(_, is_set)| *is_set) {
+            warnings.add(format!(
+                "{prefix}{field} has no effect without an endpoint; the registered destination has its own"
+            ));
+        }
+    }
+}
+
+pub(super) fn of_rule(rule: &Rule, warnings: &Warnings) {
+    let (conditions, actions) = (&rule.conditions, &rule.actions);
+    patterns::warn(
+        "conditions.events",
+        &conditions.events,
+        Events::Published(Creator::Staff),
+        warnings,
+    );
+    if actions.template.as_ref().is_some_and(has_double_braces) {
+        warnings
+            .add("actions.template: {{...}} is sent as it is; a value is written as ${...}, such as ${data.weight}");
+    }
+    if !actions.drop {
+        return;
+    }
+    if !actions.destinations.is_empty() || actions.priority.is_some() || actions.template.is_some() {
+        warnings.add("actions: with drop, the other actions have no effect");
+    }
+    if rule.enabled && conditions.events.is_empty() && conditions.when.is_none() {
+        warnings.add("conditions: there are none, so the rule drops every event");
+    }
+}
+
+/// Whether a template has a placeholder of other template languages. In JSON, `{{` occurs only inside a string.
+fn has_double_braces(template: &Json) -> bool {
+    // `${{` starts an expression with an object.
+    template.to_string().replace("${", "$").contains("{{")
+}
+
+pub(super) fn of_subscription(spec: &Subscription, creator: Creator, now: Timestamp, warnings: &Warnings) {
+    if let Ok(Some(schedule)) = schedule(spec) {
+        schedule
+            .warnings(now)
+            .into_iter()
+            .for_each(|warning| warnings.add(warning));
+    }
+    of_report_types(spec, creator, warnings);
+    of_filters(spec, creator, warnings);
+    of_channels(spec, warnings);
+}
+
+fn of_report_types(spec: &Subscription, creator: Creator, warnings: &Warnings) {
+    if spec.kind() != SubscriptionType::RealTime {
+        return;
+    }
+    for kind in &spec.report_types {
+        match kind {
+                ReportType::Alert => {}
+                ReportType::Generated if !creator.is_customer() || !spec.filters.events.is_empty() => {}
+                ReportType::Generated => {
+                    warnings.add("report_types: GENERATED_REPORT never comes; customers do not get the staff's submissions");
+                }
+                _ => warnings.add(format!(
+                    "report_types: a REAL_TIME subscription makes no {kind} by itself; add a schedule, or choose TRIGGERED or ON_DEMAND"
+                )),
+            }
+    }
+}
+
+fn of_filters(spec: &Subscription, creator: Creator, warnings: &Warnings) {
+    let filters = &spec.filters;
+    if spec.is_event_driven() {
+        patterns::warn("filters.events", &filters.events, Events::Published(creator), warnings);
+        return;
+    }
+    if spec.report_types.contains(&ReportType::Collected) {
+        patterns::warn("filters.events", &filters.events, Events::Orders, warnings);
+    } else if !filters.events.is_empty() {
+        warnings.add("filters.events has no effect on these reports; it selects the steps of a SCHEDULED_REPORT");
+    }
+    if filters.when.is_some() && spec.report_types == [ReportType::Compliance] {
+        warnings.add("filters.when has no effect on a COMPLIANCE_REPORT");
+    }
+}
+
+fn of_channels(spec: &Subscription, warnings: &Warnings) {
+    let preferences = &spec.delivery_preferences;
+    for channel in preferences.notification_settings.keys() {
+        let reason = match channel {
+            Channel::DashboardNotification => "this channel has no address",
+            _ if !spec.has_channel(*channel) => "it is not among the channels",
+            _ => continue,
+        };
+        warnings.add(format!("{} has no effect; {reason}", address_field(*channel)));
+    }
+    let has_address = matches!(address(spec, Channel::Email), Ok(Some(ChannelAddress::Direct(..))));
+    let has_formats = preferences
+        .format_preferences
+        .iter()
+        .any(|format| *format != Format::Text);
+    if has_formats && !(spec.has_channel(Channel::Email) && has_address) {
+        warnings.add(
+            "delivery_preferences.format_preferences has no effect; it is for the channel EMAIL with an e-mail address",
+        );
+    }
+}

@@ -1,0 +1,56 @@
+//! What every channel gets, and what it returns.
+
+use std::time::Duration;
+
+use api_common::chain::Chain;
+use distributor_api::{Creator, DeliveryId};
+use http::{HeaderMap, StatusCode};
+use outbound::Reply;
+
+use crate::model::configuration::Configuration;
+
+/// How long a receiver may take.
+pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A message on its way to one receiver.
+#[derive(Debug)]
+pub(crate) struct Message {
+    /// The same for every attempt, so that receivers can detect duplicates.
+    pub(crate) id: DeliveryId,
+    /// The type that receivers see.
+    pub(crate) kind: String,
+    /// JSON
+    pub(crate) body: String,
+    pub(crate) configuration: Configuration,
+    /// The secrets that sign the message.
+    pub(crate) secrets: Vec<String>,
+    /// Who chose the receiver's address.
+    pub(crate) creator: Creator,
+    /// What led to the message.
+    pub(crate) chain: Chain,
+}
+
+impl Message {
+    /// The file name: the type, with special characters replaced, and the id.
+    pub(super) fn file_name(&self) -> String {
+        let plain = |letter: char| {
+            if letter.is_ascii_alphanumeric() || letter == '_' {
+                letter
+            } else {
+                '-'
+            }
+        };
+        let kind: String = self.kind.chars().map(plain).collect();
+        format!("{kind}-{}.json", self.id)
+    }
+}
+
+/// Builds a successful reply for a protocol other than HTTP.
+pub(super) fn done(status: StatusCode, text: &str, took: Duration) -> Reply {
+    Reply {
+        status,
+        headers: HeaderMap::new(),
+        body: text.to_owned().into(),
+        took,
+    }
+}

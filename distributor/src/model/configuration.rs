@@ -1,0 +1,159 @@
+//! How one receiver is reached: protocol, address and login. Destinations store it, and each channel reads it.
+
+use std::collections::BTreeMap;
+
+use api_common::checks::{ITEMS_MAX, check_texts, hash_of, is_short};
+use distributor_api::destination::{ConfigurationChange, Protocol};
+use distributor_api::subscription::Format;
+use distributor_api::{Creator, TEXT_MAX};
+use error::{Error, Result};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use serde::{Deserialize, Serialize};
+
+/// Headers that the distributor sets itself. Users cannot override them.
+const OWN_HEADERS: [&str; 5] = [
+    "host",
+    "content-length",
+    "content-type",
+    "transfer-encoding",
+    "connection",
+];
+
+/// Knows which addresses the channels can use.
+pub(crate) trait EndpointCheck {
+    /// Validates the address and the login that `creator` chose, without using them. An error names the field `endpoint`.
+    fn check_endpoint(&self, configuration: &Configuration, creator: Creator) -> Result<()>;
+}
+
+/// Where and how to send. It is stored as sealed JSON.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Configuration {
+    #[serde(default)]
+    pub(crate) protocol: Protocol,
+    pub(crate) endpoint: String,
+    pub(crate) method: String,
+    pub(crate) headers: BTreeMap<String, String>,
+    /// Names of events, in which `*` stands for any text.
+    pub(crate) events: Vec<String>,
+    /// For e-mail.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) formats: Vec<Format>,
+    /// For S3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) region: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) access_key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) secret_key: Option<String>,
+    /// For SFTP.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) host_key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) password: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) private_key: Option<String>,
+}
+
+impl Configuration {
+    /// The defaults for this address.
+    pub(crate) fn new(protocol: Protocol, endpoint: &str) -> Self {
+        Self {
+            protocol,
+            endpoint: endpoint.to_owned(),
+            method: Method::POST.to_string(),
+            ..Self::default()
+        }
+    }
+
+    /// Overlays it with the fields that `change` sets.
+    pub(crate) fn changed(self, change: ConfigurationChange) -> Self {
+        // A new password or private key replaces both old ones.
+        let (password, private_key) = match (change.password, change.private_key) {
+            (None, None) => (self.password, self.private_key),
+            login => login,
+        };
+        Self {
+            endpoint: change.endpoint.unwrap_or(self.endpoint),
+            method: change.method.unwrap_or(self.method),
+            headers: change.headers.unwrap_or(self.headers),
+            events: change.events.unwrap_or(self.events),
+            region: change.region.or(self.region),
+            access_key: change.access_key.or(self.access_key),
+            secret_key: change.secret_key.or(self.secret_key),
+            host_key: change.host_key.or(self.host_key),
+            password,
+            private_key,
+            ..self
+        }
+    }
+
+    /// Whether `change` gives it another endpoint.
+    pub(crate) fn is_moved_by(&self, change: &ConfigurationChange) -> bool {
+        change.endpoint.as_ref().is_some_and(|new| *new != self.endpoint)
+    }
+
+    /// Rejects a new endpoint that would inherit the stored credentials. A user with more rights may have supplied them.
+    pub(crate) fn check_move(&self, change: &ConfigurationChange) -> Result<()> {
+        let had_login = self.password.is_some() || self.private_key.is_some();
+        let inherited = [
+            ("headers", !self.headers.is_empty() && change.headers.is_none()),
+            ("secret_key", self.secret_key.is_some() && change.secret_key.is_none()),
+            (
+                "password",
+                had_login && change.password.is_none() && change.private_key.is_none(),
+            ),
+        ];
+        match inherited.iter().find(|(_, is_inherited)| *is_inherited) {
+            Some((field, _)) if self.is_moved_by(change) => Err(Error::invalid(
+                format!("configuration.{field}"),
+                "missing; a new endpoint needs it again",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Validates the fields. The caller prefixes the field of an error with its path.
+    pub(crate) fn check(&self, creator: Creator, endpoints: &dyn EndpointCheck) -> Result<()> {
+        check_length("endpoint", &self.endpoint)?;
+        endpoints.check_endpoint(self, creator)?;
+        if !matches!(self.method.as_str(), "POST" | "PUT" | "PATCH") {
+            return Err(Error::invalid(
+                "method",
+                format!("{:?}; expected POST, PUT or PATCH", self.method),
+            ));
+        }
+        if self.headers.len() > ITEMS_MAX {
+            let issue = format!("{} headers; at most {ITEMS_MAX} are allowed", self.headers.len());
+            return Err(Error::invalid("headers", issue));
+        }
+        for (name, value) in &self.headers {
+            let is_own = OWN_HEADERS.iter().any(|own| own.eq_ignore_ascii_case(name));
+            if is_own || HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
+                let issue = format!("{name:?} cannot be sent; expected a header of your own and its text");
+                return Err(Error::invalid("headers", issue));
+            }
+        }
+        check_texts("events", &self.events)
+    }
+
+    /// The queue lane of a receiver that is not registered: one for each address. Addresses may be secret, so it is a hash.
+    pub(crate) fn lane(&self) -> String {
+        format!("{} {}", self.protocol, hash_of(&self.endpoint))
+    }
+
+    /// The headers that the user has chosen.
+    pub(crate) fn header_map(&self) -> HeaderMap {
+        let header = |(name, value): (&String, &String)| {
+            Some((name.parse::<HeaderName>().ok()?, value.parse::<HeaderValue>().ok()?))
+        };
+        self.headers.iter().filter_map(header).collect()
+    }
+}
+
+/// Validates the length of an address or a description.
+pub(crate) fn check_length(field: &str, text: &str) -> Result<()> {
+    if !is_short(text, TEXT_MAX) {
+        return Err(Error::invalid(field, format!("it has more than {TEXT_MAX} characters")));
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! The distributor's rules, without I/O.
+//!
+//! - `destination`, `configuration`: who receives, and how; `vault`: how their secrets are stored
+//! - `submission`: what programs may send; `distribution`: what is sent, and its status; `webhook`: the message
+//! - `event`, `order`: what happens; `rule`, `filter`: what decides about it; `allowance`, `diagnostics`: the limits and the
+//!   warnings of users' expressions
+//! - `subscription`: who gets reports; `due`, `schedule`, `period`: when; `report`, `tally`: what they say
+//! - `caller`: who sends a request; `page`: which part of a list they get; `task`: the jobs
+
+pub(crate) mod allowance;
+pub(crate) mod caller;
+pub(crate) mod configuration;
+pub(crate) mod destination;
+pub(crate) mod diagnostics;
+pub(crate) mod distribution;
+pub(crate) mod due;
+pub(crate) mod event;
+pub(crate) mod filter;
+pub(crate) mod order;
+pub(crate) mod page;
+pub(crate) mod period;
+pub(crate) mod report;
+pub(crate) mod rule;
+pub(crate) mod schedule;
+pub(crate) mod stored;
+pub(crate) mod submission;
+pub(crate) mod subscription;
+pub(crate) mod tally;
+pub(crate) mod task;
+pub(crate) mod vault;
+pub(crate) mod webhook;

@@ -1,0 +1,180 @@
+//! The payloads of reports, and of the event that announces a delivered one.
+
+use std::collections::BTreeMap;
+
+use clock::Timestamp;
+use distributor_api::DistributionId;
+use distributor_api::audit::AuditEntry;
+use distributor_api::subscription::{Channel, ReportType, Subscription};
+use domain::delivery::DeliveryStatus;
+use serde::{Deserialize, Serialize};
+
+/// The `source_service` in the metadata of events.
+pub(crate) const SOURCE_SERVICE: &str = "distributor";
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Report {
+    #[serde(skip)]
+    pub(crate) kind: ReportType,
+    #[serde(flatten)]
+    pub(crate) content: Content,
+    pub(crate) period: Period,
+    /// From evaluating the filter.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Report {
+    /// Whether it is not worth sending unless somebody has asked for it.
+    pub(crate) fn is_empty(&self) -> bool {
+        match &self.content {
+            Content::Alert { missed } => missed.is_empty(),
+            Content::Steps(steps) => steps.count == 0,
+            _ => false,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Period {
+    pub(crate) from: Timestamp,
+    pub(crate) to: Timestamp,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub(crate) enum Content {
+    Performance(Performance),
+    Risk(Risks),
+    Alert { missed: Vec<Objective> },
+    Steps(Steps),
+    Compliance { entries: Vec<AuditEntry> },
+    Empty {},
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Performance {
+    pub(crate) orders: OrderCounts,
+    pub(crate) minutes_to_a_drone: Percentiles,
+    pub(crate) minutes_to_the_customer: Percentiles,
+    pub(crate) objectives: Vec<Objective>,
+    /// Their number by status.
+    pub(crate) drones: BTreeMap<&'static str, usize>,
+    /// False if orders may be missing.
+    pub(crate) complete: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub(crate) struct OrderCounts {
+    pub(crate) placed: usize,
+    pub(crate) delivered: usize,
+    pub(crate) failed: usize,
+    pub(crate) cancelled: usize,
+    pub(crate) late: usize,
+    pub(crate) open: usize,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Percentiles {
+    #[serde(rename = "half_within")]
+    pub(crate) p50: Option<f64>,
+    #[serde(rename = "95_percent_within")]
+    pub(crate) p95: Option<f64>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Objective {
+    pub(crate) name: String,
+    pub(crate) orders: u64,
+    pub(crate) good_percent: Option<f64>,
+    pub(crate) target_percent: f64,
+    pub(crate) verdict: &'static str,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Risks {
+    /// The number of orders that failed, were cancelled or came late. `orders` has the first of them.
+    pub(crate) at_risk: usize,
+    pub(crate) orders: Vec<OrderAtRisk>,
+    pub(crate) lost_drones: Vec<String>,
+    pub(crate) complete: bool,
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct OrderAtRisk {
+    pub(crate) id: String,
+    pub(crate) reference: Option<String>,
+    pub(crate) status: DeliveryStatus,
+    pub(crate) reason: Option<String>,
+    pub(crate) late: bool,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Steps {
+    /// The number of steps in the period. `events` has some of them.
+    pub(crate) count: usize,
+    pub(crate) events: Vec<Step>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Step {
+    #[serde(rename = "type")]
+    pub(crate) kind: &'static str,
+    pub(crate) timestamp: Timestamp,
+    pub(crate) id: String,
+    pub(crate) reference: Option<String>,
+}
+
+/// Whom an event is for. Streams store it, so the keys stay in alphabetical order.
+#[derive(Debug, Serialize)]
+pub(crate) struct EventRouting<'a> {
+    pub(crate) delivery_channels: &'a [Channel],
+    pub(crate) routing_key: &'a str,
+    pub(crate) target_subscribers: &'a [String],
+    pub(crate) topic: &'a str,
+}
+
+impl<'a> EventRouting<'a> {
+    /// The routing of an event of this type, to one subscription or to nobody in particular.
+    pub(crate) fn new(kind: &'a str, to: Option<&'a Subscription>) -> Self {
+        Self {
+            delivery_channels: to.map_or(&[], |to| &to.delivery_preferences.channels),
+            routing_key: kind,
+            target_subscribers: to.map_or(&[], |to| std::slice::from_ref(&to.subscriber_id)),
+            topic: kind,
+        }
+    }
+}
+
+/// The payload of the event `report_distributed`.
+#[derive(Debug, Serialize)]
+pub(crate) struct ReportDistributed<'a> {
+    pub(crate) event_id: String,
+    pub(crate) timestamp: Timestamp,
+    pub(crate) distribution: EventRouting<'a>,
+    pub(crate) report_data: ReportData<'a>,
+    pub(crate) metadata: ReportMetadata<'a>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ReportData<'a> {
+    pub(crate) report_id: &'a DistributionId,
+    pub(crate) report_type: &'a str,
+    pub(crate) report_period: Option<Period>,
+    pub(crate) file_size_bytes: usize,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ReportMetadata<'a> {
+    pub(crate) source_service: &'static str,
+    pub(crate) subscription_id: &'a str,
+}
+
+/// The period in the payload of a report.
+pub(crate) fn period_of(payload: &str) -> Option<Period> {
+    #[derive(Deserialize)]
+    struct Dated {
+        period: Period,
+    }
+    Some(serde_json::from_str::<Dated>(payload).ok()?.period)
+}

@@ -1,0 +1,96 @@
+//! The body that a receiver gets.
+
+use std::collections::BTreeMap;
+
+use clock::Timestamp;
+use distributor_api::message::Webhook;
+use expr::Json;
+
+/// Builds the body. The JSON in `payload` is copied verbatim unless fields are renamed, which happens in the order of their old
+/// paths. Numbers always keep their digits.
+///
+/// # Errors
+/// Fields are to be renamed, and `Json` cannot represent the payload, such as a text with a lone surrogate.
+pub(crate) fn body(
+    data_type: &str,
+    timestamp: Timestamp,
+    payload: &str,
+    renamed: &BTreeMap<String, String>,
+) -> serde_json::Result<String> {
+    if renamed.is_empty() {
+        let data = serde_json::from_str(payload)?;
+        return serde_json::to_string(&Webhook {
+            data_type,
+            timestamp,
+            data,
+        });
+    }
+    let (at, data) = (timestamp.to_string().into(), payload.parse()?);
+    let mut body = Json::object([("type", data_type.into()), ("timestamp", at), ("data", data)]);
+    for (from, to) in renamed {
+        if let Some(value) = take(&mut body, from) {
+            put(&mut body, to, value);
+        }
+    }
+    Ok(body.to_string())
+}
+
+/// Removes the value at a path such as `data.total`.
+fn take(body: &mut Json, path: &str) -> Option<Json> {
+    match path.split_once('.') {
+        Some((name, rest)) => take(body.as_object_mut()?.get_mut(name)?, rest),
+        None => body.as_object_mut()?.remove(path),
+    }
+}
+
+/// Puts a value at a path, and creates the objects on the way.
+fn put(body: &mut Json, path: &str, value: Json) {
+    if !body.is_object() {
+        *body = Json::Object(BTreeMap::new());
+    }
+    let Some(fields) = body.as_object_mut() else { return };
+    match path.split_once('.') {
+        Some((name, rest)) => put(fields.entry(name.to_owned()).or_default(), rest, value),
+        None => drop(fields.insert(path.to_owned(), value)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn renaming_keeps_the_digits_of_numbers() {
+        let renamed = BTreeMap::from([("data.id".to_owned(), "id".to_owned())]);
+        let payload = r#"{"id":12345678901234567890123,"rest":[1.10,1e400]}"#;
+        assert_eq!(
+            body("t", Timestamp::EPOCH, payload, &renamed).unwrap(),
+            r#"{"data":{"rest":[1.10,1e400]},"id":12345678901234567890123,"timestamp":"1970-01-01T00:00:00Z","type":"t"}"#
+        );
+    }
+
+    #[test]
+    fn fields_are_renamed_and_the_rest_stays() {
+        let renamed = BTreeMap::from([
+            ("data.total".to_owned(), "count".to_owned()),
+            ("data.missing".to_owned(), "x".to_owned()),
+            ("type".to_owned(), "meta.kind".to_owned()),
+        ]);
+        let plain = body("report", Timestamp::EPOCH, r#"{"total": 1.50}"#, &BTreeMap::new()).unwrap();
+        assert_eq!(
+            plain,
+            r#"{"type":"report","timestamp":"1970-01-01T00:00:00Z","data":{"total": 1.50}}"#
+        );
+        let body: Value =
+            serde_json::from_str(&body("report", Timestamp::EPOCH, r#"{"total":7,"x":1}"#, &renamed).unwrap()).unwrap();
+        assert_eq!(
+            body,
+            json!({ "count": 7, "data": { "x": 1 }, "meta": { "kind": "report" }, "timestamp": "1970-01-01T00:00:00Z" })
+        );
+        let half_a_character = r#""\ud83d""#;
+        super::body("report", Timestamp::EPOCH, half_a_character, &renamed).unwrap_err();
+        super::body("report", Timestamp::EPOCH, half_a_character, &BTreeMap::new()).unwrap();
+    }
+}

@@ -1,0 +1,128 @@
+//! Keeps the status of a distribution up to date. Its first end sends its callback, announces its report and advances its batch.
+
+use distributor_api::destination::Protocol;
+use distributor_api::distribution::DistributionStatus;
+use distributor_api::submission::RETRIES_DEFAULT;
+use distributor_api::{BatchId, Creator, DistributionId};
+use error::Result;
+
+use super::context::Context;
+use super::routing::Router;
+use crate::model::configuration::Configuration;
+use crate::model::distribution::{NewDistribution, Receiver, status_of};
+use crate::model::event::{Event, REPORT_DISTRIBUTED};
+use crate::model::report::{EventRouting, ReportData, ReportDistributed, ReportMetadata, SOURCE_SERVICE, period_of};
+use crate::model::stored::{new_id, payload_json};
+use crate::model::vault::SealedText;
+use crate::store::distributions::{self, Watchers};
+use crate::store::{batches, deliveries, listings, subscriptions};
+
+/// Recomputes a distribution's status. Call it after every change to its deliveries.
+pub(crate) fn refresh(cx: &mut Context<'_>, id: &DistributionId) -> Result<()> {
+    match refresh_alone(cx, id)? {
+        Some(batch) => advance_batch(cx, &batch),
+        None => Ok(()),
+    }
+}
+
+/// Like [`refresh`], but returns the batch to advance instead of advancing it.
+pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result<Option<BatchId>> {
+    distributions::lock(cx.tx, id)?;
+    let status = status_of(&deliveries::statuses(cx.tx, id)?);
+    let watchers = distributions::set_status(cx.tx, id, status, cx.now)?;
+    let Some(watchers) = watchers.filter(|watchers| status.has_ended() && !watchers.is_notified) else {
+        return Ok(None);
+    };
+    if watchers.callback_url.is_none() && watchers.subscription_id.is_none() && watchers.batch_id.is_none() {
+        return Ok(None);
+    }
+    distributions::mark_notified(cx.tx, id)?;
+    if let Some(url) = &watchers.callback_url {
+        let distribution = distributions::get(cx.tx, &watchers.owner, Creator::Staff, id)?;
+        let payload = payload_json(&distribution.details(listings::deliveries(cx.tx, id)?))?;
+        let event = Event::new(
+            "distribution.completed",
+            cx.now,
+            &payload,
+            watchers.creator,
+            &watchers.chain,
+        );
+        let callback = NewDistribution {
+            tenant_id: &watchers.tenant_id,
+            ..NewDistribution::new(&watchers.owner, &event, cx.now)
+        };
+        send_callback(cx, id, url, callback)?;
+    }
+    if status == DistributionStatus::Completed
+        && let Some(subscription_id) = &watchers.subscription_id
+    {
+        announce_report(cx, id, subscription_id, &watchers)?;
+    }
+    Ok(watchers.batch_id)
+}
+
+/// Starts the next distribution of a batch, or ends it. Called when it is submitted, and whenever one of its distributions ends.
+pub(super) fn advance_batch(cx: &mut Context<'_>, id: &BatchId) -> Result<()> {
+    let Some(batch) = batches::lock_open(cx.tx, id)? else {
+        return Ok(());
+    };
+    if batch.fails_fast && batches::has_failure(cx.tx, id)? {
+        for open in batches::open_distributions(cx.tx, id)? {
+            deliveries::cancel_waiting(cx.tx, &open, cx.now)?;
+            refresh_alone(cx, &open)?;
+        }
+    }
+    if let Some(next) = batches::open_distributions(cx.tx, id)?.first() {
+        if batch.is_sequential {
+            deliveries::release(cx.tx, next, cx.now)?;
+        }
+        return Ok(());
+    }
+    batches::mark_ended(cx.tx, id)?;
+    let Some(url) = &batch.callback_url else { return Ok(()) };
+    let payload = payload_json(&listings::batch(cx.tx, &batch)?)?;
+    let event = Event::new("batch.completed", cx.now, &payload, batch.creator, &batch.chain);
+    send_callback(cx, id, url, NewDistribution::new(&batch.owner, &event, cx.now))
+}
+
+/// Stores the callback that reports the end of the distribution or batch `of`.
+fn send_callback(cx: &mut Context<'_>, of: &str, url: &SealedText, callback: NewDistribution<'_>) -> Result<()> {
+    let configuration = Configuration::new(Protocol::Rest, &cx.vault.open_text(url)?);
+    let receiver = Receiver::inline("callback", &configuration, callback.creator, cx.vault)?;
+    let callback = NewDistribution {
+        callback_of: Some(of),
+        ..callback
+    };
+    distributions::insert(cx.tx, callback, &[receiver], cx.now)?;
+    Ok(())
+}
+
+/// Publishes `report_distributed` for a delivered report. That message is not a report, so its own delivery publishes nothing.
+fn announce_report(
+    cx: &mut Context<'_>,
+    id: &DistributionId,
+    subscription_id: &str,
+    watchers: &Watchers,
+) -> Result<()> {
+    let subscription = subscriptions::find_by_name(cx.tx, cx.vault, &watchers.owner, subscription_id)?;
+    let Some((subscription, report)) = subscription.zip(distributions::content(cx.tx, id)?) else {
+        return Ok(());
+    };
+    let payload = payload_json(&ReportDistributed {
+        event_id: new_id(),
+        timestamp: cx.now,
+        distribution: EventRouting::new(&report.data_type, Some(&subscription.spec)),
+        report_data: ReportData {
+            report_id: id,
+            report_type: &report.data_type,
+            report_period: period_of(&report.payload),
+            file_size_bytes: report.payload.len(),
+        },
+        metadata: ReportMetadata {
+            source_service: SOURCE_SERVICE,
+            subscription_id,
+        },
+    })?;
+    let event = Event::new(REPORT_DISTRIBUTED, cx.now, &payload, watchers.creator, &watchers.chain);
+    Router::load(cx, &watchers.owner, true)?.publish(cx, &event, Some(RETRIES_DEFAULT))
+}

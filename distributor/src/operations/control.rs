@@ -1,0 +1,105 @@
+//! Cancels, replays and tests deliveries on request.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use api_common::TenantId;
+use clock::Timestamp;
+use distributor_api::audit::{AuditAction, AuditDetails};
+use distributor_api::{DestinationId, DistributionId, Priority};
+use error::{Error, Result};
+
+use super::completion::refresh;
+use super::context::Context;
+use crate::model::caller::Caller;
+use crate::model::distribution::{Address, NewDistribution, Receiver};
+use crate::model::event::Event;
+use crate::store::audit::Resource;
+use crate::store::deliveries::{self, FailedDelivery};
+use crate::store::{destinations, distributions};
+
+/// Cancels the waiting deliveries of a distribution. Returns their number.
+pub(crate) fn cancel(cx: &mut Context<'_>, caller: &Caller, id: &DistributionId) -> Result<u64> {
+    distributions::get(cx.tx, &caller.tenant, caller.creator, id)?;
+    let cancelled = deliveries::cancel_waiting(cx.tx, id, cx.now)?;
+    if cancelled == 0 {
+        return Err(Error::conflict("no delivery waits: all have ended, or are under way"));
+    }
+    cx.audit(
+        &caller.tenant,
+        AuditAction::Cancel,
+        Resource::Distribution(id),
+        AuditDetails::Empty {},
+    )?;
+    refresh(cx, id)?;
+    Ok(cancelled)
+}
+
+/// Retries the failed deliveries of a distribution. Returns their number.
+pub(crate) fn replay_distribution(cx: &mut Context<'_>, caller: &Caller, id: &DistributionId) -> Result<u64> {
+    distributions::get(cx.tx, &caller.tenant, caller.creator, id)?;
+    let failed = deliveries::failed_of(cx.tx, id)?;
+    if failed.is_empty() {
+        return Err(Error::conflict("no delivery has failed"));
+    }
+    replay(cx, &caller.tenant, &failed)
+}
+
+/// Retries a destination's deliveries that failed in a period, such as an outage of the receiver. Returns their number.
+pub(crate) fn replay_destination(
+    cx: &mut Context<'_>,
+    caller: &Caller,
+    id: &DestinationId,
+    period: &Range<Timestamp>,
+) -> Result<u64> {
+    let destination = destinations::lock(cx.tx, caller, id)?;
+    let failed = deliveries::failed_to(cx.tx, id, period)?;
+    let replayed = replay(cx, &caller.tenant, &failed)?;
+    // Only staff see the entries about the single distributions.
+    if replayed > 0 && caller.creator.is_customer() {
+        let (resource, details) = (Resource::Destination(&destination), AuditDetails::Replay { replayed });
+        cx.audit(&caller.tenant, AuditAction::Replay, resource, details)?;
+    }
+    Ok(replayed)
+}
+
+/// Retries deliveries under their old ids.
+fn replay(cx: &mut Context<'_>, owner: &TenantId, failed: &[FailedDelivery]) -> Result<u64> {
+    let mut replayed = 0;
+    for delivery in failed {
+        replayed += u64::from(deliveries::replay(cx.tx, &delivery.id, cx.now)?);
+    }
+    for id in BTreeSet::from_iter(failed.iter().map(|delivery| &delivery.distribution_id)) {
+        cx.audit(
+            owner,
+            AuditAction::Replay,
+            Resource::Distribution(id),
+            AuditDetails::Empty {},
+        )?;
+        refresh(cx, id)?;
+    }
+    Ok(replayed)
+}
+
+/// Sends a distribution of the type `test` to one destination.
+pub(crate) fn send_test(cx: &mut Context<'_>, caller: &Caller, id: &DestinationId) -> Result<DistributionId> {
+    let destination = destinations::lock(cx.tx, caller, id)?;
+    let event = Event::new(
+        "test",
+        cx.now,
+        r#"{"message":"This is a test."}"#,
+        caller.creator,
+        &caller.chain,
+    );
+    let test = NewDistribution {
+        priority: Priority::High,
+        max_retries: Some(0),
+        ..NewDistribution::new(&caller.tenant, &event, cx.now)
+    };
+    let receiver = Receiver {
+        name: destination.name,
+        address: Address::Registered(destination.id),
+        creator: destination.creator,
+    };
+    Ok(distributions::insert(cx.tx, test, &[receiver], cx.now)?)
+}

@@ -1,0 +1,19 @@
+//! What one transaction does: each operation applies the rules of `model` and stores the result with `store`.
+//!
+//! A transaction may be repeated, so an operation has no effect outside it, and first looks for its own rows.
+//!
+//! - `submit`: accepts submissions and batches; `routing`: finds the receivers of an event
+//! - `completion`: what follows when a distribution ends; `control`: cancels and replays
+//! - `configure`: stores destinations, rules and subscriptions; `reports`: sends a report
+//! - `privacy`: exports and erases
+
+pub(crate) mod completion;
+pub(crate) mod configure;
+mod context;
+pub(crate) mod control;
+pub(crate) mod privacy;
+pub(crate) mod reports;
+pub(crate) mod routing;
+pub(crate) mod submit;
+
+pub(crate) use self::context::{Context, Storage};

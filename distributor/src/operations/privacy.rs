@@ -1,0 +1,64 @@
+//! Exports and erases the data stored about a person. A submission names the person in `metadata.data_subject`.
+
+use api_common::TenantId;
+use distributor_api::audit::{AuditAction, AuditDetails};
+use distributor_api::privacy::{Export, ExportedDistribution, Person};
+use error::Result;
+use expr::Json;
+
+use super::completion::refresh;
+use super::context::Context;
+use crate::store::audit::Resource;
+use crate::store::{distributions, privacy, warnings};
+
+/// Distributions that one transaction erases.
+pub(crate) const ERASED_MAX: usize = 1_000;
+/// An export page ends after this many distributions, or once it exceeds this many bytes.
+const PAGE: usize = 1_000;
+const PAGE_BYTES: usize = 16 * 1024 * 1024;
+
+/// One page of the distributions about a person, oldest first.
+pub(crate) fn export(cx: &mut Context<'_>, owner: &TenantId, person: &Person) -> Result<Export> {
+    let mentions = privacy::mentions(cx.tx, owner, person, PAGE + 1)?;
+    let (found, mut exported, mut bytes) = (mentions.len(), Vec::new(), 0);
+    for mention in mentions.into_iter().take(PAGE) {
+        if bytes > PAGE_BYTES {
+            break;
+        }
+        let payload = distributions::content(cx.tx, &mention.id)?.map(|content| content.payload);
+        bytes += payload.as_ref().map_or(0, String::len);
+        exported.push(ExportedDistribution {
+            distribution_id: mention.id,
+            data_type: mention.data_type,
+            submitted_at: mention.created_at,
+            payload: payload.map_or(Json::Null, |text| text.parse().unwrap_or(Json::String(text))),
+        });
+    }
+    let last = exported.last().filter(|_| exported.len() < found);
+    Ok(Export {
+        data_subject: person.data_subject.clone(),
+        next: last.map(|last| last.distribution_id.clone()),
+        distributions: exported,
+    })
+}
+
+/// Deletes what was sent about a person, and what receivers answered. What has not arrived is cancelled. The distributions
+/// themselves stay, without the person. Returns their number, at most [`ERASED_MAX`].
+pub(crate) fn erase(cx: &mut Context<'_>, owner: &TenantId, person: &Person) -> Result<usize> {
+    let mentions = privacy::mentions(cx.tx, owner, person, ERASED_MAX)?;
+    for mention in &mentions {
+        privacy::erase_distribution(cx.tx, &mention.id, cx.now)?;
+        refresh(cx, &mention.id)?;
+    }
+    privacy::erase_stream_events(cx.tx, owner, person)?;
+    // Any warning may quote one of the payloads.
+    warnings::clear(cx.tx, owner)?;
+    let distributions = mentions.len();
+    cx.audit(
+        owner,
+        AuditAction::Erase,
+        Resource::Person,
+        AuditDetails::Erasure { distributions },
+    )?;
+    Ok(distributions)
+}

@@ -1,0 +1,48 @@
+//! Sends a report to a subscription.
+
+use api_common::chain::Chain;
+use distributor_api::DistributionId;
+use error::Result;
+
+use super::completion::refresh;
+use super::context::Context;
+use super::routing::route_to_subscription;
+use crate::model::distribution::NewDistribution;
+use crate::model::event::Event;
+use crate::model::report::Report;
+use crate::model::stored::payload_json;
+use crate::model::subscription::StoredSubscription;
+use crate::store::{destinations, distributions, streams};
+
+/// Stores a report with its deliveries, once for each `key`. Returns its id.
+pub(crate) fn send(
+    cx: &mut Context<'_>,
+    to: &StoredSubscription,
+    report: &Report,
+    key: &str,
+    chain: &Chain,
+) -> Result<DistributionId> {
+    // A retry after a commit whose reply was lost finds the report here.
+    if let Some(earlier) = distributions::find_by_key(cx.tx, &to.owner, key)? {
+        return Ok(earlier.id);
+    }
+    let payload = payload_json(report)?;
+    let event = Event::new(report.kind.name(), cx.now, &payload, to.creator, chain);
+    let registered = destinations::subscribers(cx.tx, &to.owner)?;
+    let receivers = route_to_subscription(cx, to, &event, &registered)?;
+    if streams::open_since(cx.tx, &to.owner, cx.now)?.is_some() {
+        streams::add(cx.tx, &to.owner, None, &event, cx.now)?;
+    }
+    let distribution = NewDistribution {
+        idempotency_key: Some(key),
+        body_hash: Some(""),
+        max_retries: None,
+        subscription_id: Some(&to.spec.subscription_id),
+        ..NewDistribution::new(&to.owner, &event, cx.now)
+    };
+    let id = distributions::insert(cx.tx, distribution, &receivers, cx.now)?;
+    if receivers.is_empty() {
+        refresh(cx, &id)?;
+    }
+    Ok(id)
+}

@@ -1,0 +1,145 @@
+//! Routes an event to the destinations, subscriptions and streams that want it.
+
+use std::cell::LazyCell;
+use std::collections::HashSet;
+
+use api_common::TenantId;
+use clock::Timestamp;
+use distributor_api::Creator;
+use distributor_api::subscription::{Channel, SubscriptionType};
+use error::Result;
+
+use super::context::Context;
+use crate::model::destination::Subscriber;
+use crate::model::diagnostics::Diagnostics;
+use crate::model::distribution::{NewDistribution, Receiver};
+use crate::model::due::TRIGGER_DELAY;
+use crate::model::event::Event;
+use crate::model::rule::{ParsedRule, Routing};
+use crate::model::subscription::{Listener, StoredSubscription};
+use crate::store::warnings::{self, Subject};
+use crate::store::{destinations, distributions, rules, streams, subscriptions};
+
+/// The possible receivers of one owner's events, and the owner's rules.
+#[derive(Debug)]
+pub(crate) struct Router {
+    owner: TenantId,
+    pub(super) destinations: Vec<Subscriber>,
+    listeners: Vec<Listener>,
+    rules: Vec<ParsedRule>,
+    /// When the stream of all events was opened. None if it is not open.
+    stream_since: Option<Timestamp>,
+}
+
+impl Router {
+    /// Without `publishes` it loads only the destinations, which is enough for named receivers.
+    pub(crate) fn load(cx: &mut Context<'_>, owner: &TenantId, publishes: bool) -> Result<Self> {
+        let mut router = Self {
+            owner: owner.clone(),
+            destinations: destinations::subscribers(cx.tx, owner)?,
+            listeners: Vec::new(),
+            rules: Vec::new(),
+            stream_since: None,
+        };
+        if publishes {
+            router.listeners = subscriptions::listeners(cx.tx, cx.vault, owner)?;
+            router.rules = rules::enabled(cx.tx, owner)?;
+            router.stream_since = streams::open_since(cx.tx, owner, cx.now)?;
+        }
+        Ok(router)
+    }
+
+    /// Applies the rules to an event, and passes it to the stream and the subscriptions. The caller stores its distribution.
+    pub(super) fn route(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Routing> {
+        let mut routing = self.apply_rules(cx, event)?;
+        if routing.is_dropped {
+            return Ok(Routing::default());
+        }
+        let event = &Event {
+            payload: routing.payload.as_deref().unwrap_or(event.payload),
+            ..*event
+        };
+        if self.stream_since.is_some_and(|since| since <= event.at) {
+            streams::add(cx.tx, &self.owner, None, event, cx.now)?;
+        }
+        let subscribed = self.destinations.iter().filter(|known| known.wants(event));
+        routing.receivers.splice(..0, subscribed.map(Receiver::from));
+        routing.receivers.extend(self.notify_listeners(cx, event)?);
+        // A destination may be named in several places.
+        let mut known = HashSet::new();
+        let is_first = |receiver: &Receiver| receiver.destination_id().is_none_or(|id| known.insert(id.clone()));
+        routing.receivers.retain(is_first);
+        Ok(routing)
+    }
+
+    fn apply_rules(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Routing> {
+        let (mut routing, inputs) = (Routing::default(), LazyCell::new(|| event.inputs()));
+        for rule in self.rules.iter().filter(|rule| rule.covers(event)) {
+            let diagnostics = rule.apply(event.at, &inputs, &self.destinations, &mut routing);
+            warnings::record(cx.tx, Subject::Rule(&rule.id), &diagnostics, cx.now)?;
+        }
+        Ok(routing)
+    }
+
+    /// Triggers the reports that the event asks for. Returns the receivers of the real-time subscriptions that want it.
+    fn notify_listeners(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Vec<Receiver>> {
+        let (mut receivers, inputs) = (Vec::new(), LazyCell::new(|| event.inputs()));
+        for Listener {
+            stored,
+            filter,
+            allowance,
+        } in self.listeners.iter().filter(|each| each.covers(event))
+        {
+            let mut diagnostics = Diagnostics::default();
+            // Asking for the condition first avoids parsing the payload.
+            let is_wanted = !filter.has_condition() || filter.holds_within(allowance, &inputs, &mut diagnostics);
+            warnings::record(cx.tx, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;
+            if is_wanted && stored.spec.kind() == SubscriptionType::Triggered {
+                // The report follows shortly, or when the pause since the last one ends.
+                subscriptions::set_triggered(cx.tx, &stored.id, event.chain, cx.now)?;
+                subscriptions::enqueue(cx.tx, &stored.id, cx.now + TRIGGER_DELAY, false)?;
+            } else if is_wanted {
+                receivers.extend(route_to_subscription(cx, stored, event, &self.destinations)?);
+            }
+        }
+        Ok(receivers)
+    }
+
+    /// Routes an event that nobody submitted, and stores its distributions.
+    ///
+    /// The staff's receivers get a distribution of their own, because its status shows their names and responses.
+    pub(crate) fn publish(&self, cx: &mut Context<'_>, event: &Event<'_>, max_retries: Option<u32>) -> Result<()> {
+        let routing = self.route(cx, event)?;
+        let is_for_staff = |receiver: &Receiver| [receiver.creator, event.creator].contains(&Creator::Staff);
+        let (of_staff, others): (Vec<_>, Vec<_>) = routing.receivers.into_iter().partition(is_for_staff);
+        for (creator, receivers) in [(Creator::Staff, of_staff), (event.creator, others)] {
+            if receivers.is_empty() {
+                continue;
+            }
+            let distribution = NewDistribution {
+                creator,
+                priority: routing.priority.unwrap_or_default(),
+                payload: routing.payload.as_deref().unwrap_or(event.payload),
+                max_retries,
+                ..NewDistribution::new(&self.owner, event, cx.now)
+            };
+            distributions::insert(cx.tx, distribution, &receivers, cx.now)?;
+        }
+        Ok(())
+    }
+}
+
+/// Adds an event to a subscription's stream, if it has one. Returns the receivers of its other channels.
+pub(super) fn route_to_subscription(
+    cx: &mut Context<'_>,
+    stored: &StoredSubscription,
+    event: &Event<'_>,
+    registered: &[Subscriber],
+) -> Result<Vec<Receiver>> {
+    if stored.spec.has_channel(Channel::DashboardNotification) {
+        streams::add(cx.tx, &stored.owner, Some(stored), event, cx.now)?;
+    }
+    let (receivers, diagnostics) = stored.receivers(registered, cx.vault)?;
+    warnings::record(cx.tx, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;
+    Ok(receivers)
+}

@@ -1,0 +1,156 @@
+//! Gathers the figures of reports from the orders and drones in the KV, and from the audit log.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clock::Timestamp;
+use db::{Database, DbError};
+use distributor_api::subscription::ReportType;
+use domain::keys::{DELIVERY_PREFIX, DRONE_PREFIX, REMOVED_DELIVERIES};
+use error::{Cause, Error, Result};
+use kv_api::RawValue;
+use kv_client::Kv;
+use service::auth::{DEFAULT_TENANT, belongs_to};
+use slo::Spec;
+use tokio::sync::Semaphore;
+
+use crate::model::diagnostics::Diagnostics;
+use crate::model::filter::Filter;
+use crate::model::order::{LOOK_BACK, key_of_time};
+use crate::model::page::Page;
+use crate::model::report::{Content, Period, Report};
+use crate::model::subscription::StoredSubscription;
+use crate::model::tally::Tally;
+use crate::store::audit;
+
+/// Orders that are read at a time.
+const PAGE: usize = 1_000;
+/// Most drones that are counted.
+const DRONES_MAX: usize = 100_000;
+/// Reports that are generated at the same time. Many may be due at the same time of day.
+const CONCURRENCY: usize = 2;
+
+/// Clones share the limit on concurrency.
+#[derive(Debug, Clone)]
+pub(crate) struct Generator {
+    kv: Kv,
+    db: Database,
+    /// The objectives for orders.
+    objectives: Arc<Spec>,
+    permits: Arc<Semaphore>,
+}
+
+/// Clients are told the same, whichever source has failed.
+fn unavailable(cause: impl Into<Cause>) -> Error {
+    let cause = cause.into();
+    Error::from(DbError::Unavailable(cause.to_string())).with_cause(cause)
+}
+
+impl Generator {
+    pub(crate) fn new(kv: Kv, db: Database, objectives: Spec) -> Self {
+        Self {
+            kv,
+            db,
+            objectives: Arc::new(objectives),
+            permits: Arc::new(Semaphore::new(CONCURRENCY)),
+        }
+    }
+
+    /// Generates one report of each kind, and returns them with the warnings of the subscription's filter. The orders are read once
+    /// for all of them. Only what meets the filter counts, and only what the subscription's creator may see is shown.
+    pub(crate) async fn generate(
+        &self,
+        to: &StoredSubscription,
+        kinds: &[ReportType],
+        period: &Range<Timestamp>,
+    ) -> Result<(Vec<Report>, Diagnostics)> {
+        use ReportType::{Alert, Collected, Compliance, Generated, Performance, Risk};
+        let _permit = self.permits.acquire().await.map_err(unavailable)?;
+        let has = |wanted: &[ReportType]| kinds.iter().any(|kind| wanted.contains(kind));
+        let filter = Filter::new(&to.spec.filters);
+        let mut tally = Tally::new(&self.objectives, &filter, period.clone(), has(&[Collected]));
+        if has(&[Performance, Risk, Collected]) {
+            self.count(&mut tally, &to.owner, period.start - LOOK_BACK..period.end)
+                .await?;
+        } else if has(&[Alert]) {
+            // Older orders have met or missed their objectives before.
+            self.count(
+                &mut tally,
+                &to.owner,
+                period.start - self.longest_objective()..period.end,
+            )
+            .await?;
+        }
+        let mut fleet = Vec::new();
+        if to.owner.as_str() == DEFAULT_TENANT && !to.creator.is_customer() && has(&[Performance, Risk]) {
+            let drones = self.kv.scan_all(DRONE_PREFIX, DRONES_MAX).await.map_err(unavailable)?;
+            fleet.extend(drones.into_good().map(|item| item.value));
+        }
+        let mut reports = Vec::new();
+        for &kind in kinds {
+            let content = match kind {
+                Performance => Content::Performance(tally.performance(&fleet)),
+                Risk => Content::Risk(tally.risks(&fleet)),
+                Alert => Content::Alert {
+                    missed: tally.missed_objectives(),
+                },
+                Collected => Content::Steps(tally.take_steps()),
+                Compliance => {
+                    let (owner, reader, period) = (to.owner.clone(), to.creator, period.clone());
+                    let entries = self
+                        .db
+                        .read(move |tx| audit::list(tx, &owner, reader, &period, Page::LARGEST));
+                    Content::Compliance {
+                        entries: entries.await.map_err(unavailable)?,
+                    }
+                }
+                Generated => Content::Empty {},
+            };
+            let (from, to, warnings) = (period.start, period.end, tally.diagnostics().warnings().to_vec());
+            reports.push(Report {
+                kind,
+                content,
+                period: Period { from, to },
+                warnings,
+            });
+        }
+        Ok((reports, tally.diagnostics().clone()))
+    }
+
+    /// Counts a tenant's orders that were placed between two times.
+    async fn count(&self, tally: &mut Tally<'_>, owner: &str, placed: Range<Timestamp>) -> Result<()> {
+        if let Some(removed) = self.kv.get(REMOVED_DELIVERIES).await.map_err(unavailable)? {
+            tally.note_removed(&removed.value);
+        }
+        let end = key_of_time(placed.end);
+        let mut after = Some(key_of_time(placed.start));
+        while let Some(from) = after.take() {
+            let page = self.kv.scan::<Box<RawValue>>(DELIVERY_PREFIX, Some(&from), PAGE, false);
+            let page = page.await.map_err(unavailable)?;
+            after.clone_from(&page.next);
+            for order in page
+                .into_good()
+                .filter(|item| item.key < end && belongs_to(item.value.get(), owner))
+            {
+                tally.add(order.value.get());
+                // A condition may take milliseconds for each order, and requests share this thread.
+                if tally.has_condition() {
+                    tokio::task::yield_now().await;
+                }
+            }
+            after = after.filter(|next| *next < end && tally.has_room());
+        }
+        Ok(())
+    }
+
+    /// The longest time that an objective allows.
+    fn longest_objective(&self) -> Duration {
+        let allowed_ms = self
+            .objectives
+            .objectives
+            .iter()
+            .filter_map(|objective| objective.max_ms);
+        Duration::try_from_secs_f64(allowed_ms.fold(0.0, f64::max) / 1e3).unwrap_or(LOOK_BACK)
+    }
+}

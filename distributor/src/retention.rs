@@ -1,0 +1,106 @@
+//! What is deleted when. If the database file is too large, stream events and ended distributions are deleted early.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clock::Timestamp;
+use db::{Database, DbError, Transaction};
+use db_service::{Retention, SizeLimit};
+
+use crate::model::order::LOOK_BACK;
+use crate::orders::Interest;
+use crate::store::retention;
+use crate::stream;
+
+/// Ended distributions are kept for this long.
+const DISTRIBUTIONS: Duration = Duration::from_hours(90 * 24);
+const ATTEMPTS: Duration = Duration::from_hours(30 * 24);
+/// Seven years, whatever else is deleted.
+const AUDIT_LOG: Duration = Duration::from_hours(7 * 366 * 24);
+/// An ended order's row outlives the time in which the order is read again, so none is read after its row is gone.
+const ORDERS: Duration = LOOK_BACK.saturating_add(Duration::from_hours(1));
+/// Rows of one kind that a transaction deletes, so that others do not wait long.
+const BATCH: u64 = 1_000;
+
+#[derive(Debug)]
+pub(crate) struct Policy {
+    pub(crate) interest: Arc<Interest>,
+}
+
+impl Retention for Policy {
+    const INTERVAL: Duration = Duration::from_mins(1);
+    /// Short, so that an ended distribution frees space soon.
+    const INTERVAL_WHEN_FULL: Duration = Duration::from_secs(2);
+    const FULL_MESSAGE: &'static str =
+        "the database has reached KEEP_MAX_GB, and nothing in it has ended: nothing new is accepted";
+
+    fn delete_batch(&self, tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> Result<bool, DbError> {
+        delete_batch(tx, now, limit)
+    }
+
+    /// Stops following the orders if the last open stream has expired.
+    async fn after_sweep(&self, _: &Database, _: Timestamp) -> Result<(), DbError> {
+        self.interest.refresh().await
+    }
+}
+
+fn delete_batch(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> Result<bool, DbError> {
+    let attempts = retention::delete_attempts(tx, now - ATTEMPTS, BATCH)?;
+    let orders = retention::delete_orders(tx, ORDERS, BATCH)?;
+    let events_before = if limit.is_exceeded(tx)? {
+        Timestamp::MAX
+    } else {
+        now - stream::RETENTION
+    };
+    let events = retention::delete_stream_events(tx, events_before, BATCH)?;
+    retention::delete_audit_entries(tx, now - AUDIT_LOG)?;
+    let mut distributions = 0;
+    for ended in retention::oldest_ended(tx, BATCH)? {
+        if ended.completed_at >= now - DISTRIBUTIONS && !limit.is_exceeded(tx)? {
+            break;
+        }
+        retention::delete_distribution(tx, &ended.id)?;
+        distributions += 1;
+    }
+    retention::delete_empty_batches(tx, now - DISTRIBUTIONS)?;
+    Ok(attempts.max(orders).max(events).max(distributions) >= BATCH)
+}
+
+#[cfg(test)]
+mod tests {
+    use api_common::chain::Chain;
+    use distributor_api::Creator;
+
+    use super::*;
+    use crate::model::distribution::NewDistribution;
+    use crate::model::event::Event;
+    use crate::store::{MIGRATIONS, distributions};
+
+    #[tokio::test]
+    async fn the_oldest_go_first_when_the_file_is_too_large() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
+        let mut ids = Vec::new();
+        for at in [1, 2, 3].map(Timestamp::from_millis) {
+            let (owner, payload, chain) = ("o".into(), format!("\"{}\"", "x".repeat(300_000)), Chain::default());
+            // Without receivers it ends at once.
+            let stored = db.write(move |tx| {
+                let event = Event::new("t", at, &payload, Creator::Staff, &chain);
+                distributions::insert(tx, NewDistribution::new(&owner, &event, at), &[], at)
+            });
+            ids.push(stored.await.unwrap());
+        }
+        let sweep_to = async |max_bytes| {
+            let swept = db.write::<_, DbError>(move |tx| {
+                let limit = SizeLimit { max_bytes };
+                assert!(!delete_batch(tx, Timestamp::from_millis(10), limit)?);
+                let left = retention::oldest_ended(tx, BATCH)?.into_iter().map(|ended| ended.id);
+                Ok((left.collect::<Vec<_>>(), limit.is_exceeded(tx)?))
+            });
+            swept.await.unwrap()
+        };
+        assert_eq!(sweep_to(2_000_000).await, (ids.clone(), false));
+        assert_eq!(sweep_to(700_000).await, (ids[2..].to_vec(), false));
+        assert_eq!(sweep_to(0).await, (Vec::new(), true), "nothing is left to delete");
+    }
+}

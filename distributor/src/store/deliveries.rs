@@ -1,0 +1,231 @@
+//! The tables `distribution_deliveries` and `distribution_attempts`. A delivery and its job have the same id.
+
+use std::ops::Range;
+
+use api_common::chain::Chain;
+use clock::Timestamp;
+use db::{Transaction, params, select};
+use distributor_api::distribution::DeliveryStatus;
+use distributor_api::{Creator, DeliveryId, DestinationId, DistributionId, Priority};
+use jobs::{NewTask, ON_HOLD, queue};
+use serde::{Deserialize, Serialize};
+
+use super::Result;
+use crate::model::configuration::Configuration;
+use crate::model::distribution::{Address, NewDistribution, Receiver, TIMEOUT_DEFAULT};
+use crate::model::stored::{new_id, null_as_default};
+use crate::model::task::Task;
+use crate::model::vault::Sealed;
+
+/// Most deliveries that one request replays. It keeps the transaction short.
+const REPLAY_MAX: u32 = 1_000;
+
+#[derive(Debug, Serialize)]
+struct NewDelivery<'a> {
+    id: &'a DeliveryId,
+    distribution_id: &'a DistributionId,
+    destination_id: Option<&'a DestinationId>,
+    destination_name: &'a str,
+    target: Option<&'a Sealed<Configuration>>,
+    status: DeliveryStatus,
+    attempts: u32,
+    #[serde(with = "null_as_default")]
+    creator: Creator,
+}
+
+/// Stores a delivery and its job.
+pub(super) fn insert(tx: &mut dyn Transaction, of: &NewDistribution<'_>, to: &Receiver, now: Timestamp) -> Result<()> {
+    let (target, lane) = match &to.address {
+        Address::Registered(id) => (None, id.as_str()),
+        // An outage pauses its lane, and must not hold up other tenants who use the same address.
+        Address::Inline { target, lane } => (Some(target), &*format!("{} {lane}", of.owner)),
+    };
+    let delivery = NewDelivery {
+        id: &new_id(),
+        distribution_id: &of.id,
+        destination_id: to.destination_id(),
+        destination_name: &to.name,
+        target,
+        status: DeliveryStatus::Pending,
+        attempts: 0,
+        creator: to.creator,
+    };
+    tx.insert("distribution_deliveries", &delivery)?;
+    let job = NewTask {
+        id: delivery.id,
+        task: &Task::Deliver,
+        lane,
+        priority: match of.priority {
+            Priority::Low => jobs::Priority::Low,
+            Priority::Normal => jobs::Priority::Normal,
+            Priority::High => jobs::Priority::High,
+            Priority::Critical => jobs::Priority::Critical,
+        },
+        due_at: if of.is_held { ON_HOLD } else { now },
+        expires_at: if of.is_held { ON_HOLD } else { of.expires_at },
+    };
+    job.enqueue(tx)
+}
+
+/// What an attempt needs of a delivery and its distribution.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Outgoing {
+    pub(crate) destination_id: Option<DestinationId>,
+    pub(crate) target: Option<Sealed<Configuration>>,
+    #[serde(with = "null_as_default")]
+    pub(crate) creator: Creator,
+    pub(crate) data_type: String,
+    pub(crate) created_at: Timestamp,
+    pub(crate) max_retries: Option<i64>,
+    #[serde(with = "null_as_default")]
+    pub(crate) chain: Chain,
+    pub(crate) payload: String,
+}
+
+pub(crate) fn outgoing(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Outgoing>> {
+    tx.query_opt(
+        "SELECT destination_id, target, d.creator, data_type, created_at, max_retries, chain, payload
+         FROM distribution_deliveries AS d
+         JOIN distribution_jobs AS j ON j.id = d.distribution_id
+         JOIN distribution_payloads AS p ON p.distribution_id = j.id
+         WHERE d.id = $1",
+        params![id],
+    )
+}
+
+/// A message that was sent, and what came back.
+#[derive(Debug)]
+pub(crate) struct Exchange {
+    pub(crate) started_at: Timestamp,
+    pub(crate) response_time_ms: i64,
+    pub(crate) response_status: Option<u16>,
+    pub(crate) response_body: Option<String>,
+}
+
+/// What a delivery belongs to.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Parents {
+    pub(crate) distribution_id: DistributionId,
+    pub(crate) destination_id: Option<DestinationId>,
+}
+
+/// Stores the result of a run. `attempt` is its number and its exchange, if something was sent.
+pub(crate) fn record(
+    tx: &mut dyn Transaction,
+    id: &DeliveryId,
+    status: DeliveryStatus,
+    attempt: Option<(i64, &Exchange)>,
+    error: Option<&str>,
+    now: Timestamp,
+) -> Result<Option<Parents>> {
+    let sent = attempt.map(|(_, sent)| sent);
+    let (started_at, time_ms) = (sent.map(|sent| sent.started_at), sent.map(|sent| sent.response_time_ms));
+    let response_status = sent.and_then(|sent| sent.response_status);
+    if let Some((number, sent)) = attempt {
+        tx.send(
+            "INSERT INTO distribution_attempts (delivery_id, attempt_number, status, started_at, response_time_ms,
+                 response_status_code, response_body, error_message)
+             VALUES ($1, $2, $3, $4, $5, $6, $7, $8)",
+            params![
+                id,
+                number,
+                status,
+                started_at,
+                time_ms,
+                response_status,
+                sent.response_body,
+                error
+            ],
+        )?;
+    }
+    let completed_at = status.has_ended().then_some(now);
+    tx.query_opt(
+        "UPDATE distribution_deliveries SET status = $2, attempts = attempts + $3, started_at = coalesce(started_at, $4),
+             completed_at = $5, response_time_ms = coalesce($6, response_time_ms), response_status = coalesce($7, response_status),
+             error_message = $8
+         WHERE id = $1 RETURNING distribution_id, destination_id",
+        params![id, status, sent.is_some(), started_at, completed_at, time_ms, response_status, error],
+    )
+}
+
+/// The deliveries of a distribution, in the order of its receivers.
+pub(crate) fn ids(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<DeliveryId>> {
+    tx.query_as(
+        "SELECT id FROM distribution_deliveries WHERE distribution_id = $1 ORDER BY id",
+        params![of],
+    )
+}
+
+/// The statuses that occur among the deliveries of a distribution.
+pub(crate) fn statuses(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<DeliveryStatus>> {
+    tx.query_as(
+        "SELECT DISTINCT status FROM distribution_deliveries WHERE distribution_id = $1",
+        params![of],
+    )
+}
+
+/// Cancels the waiting deliveries of a distribution and returns their number. Attempts in flight continue, because they may arrive.
+pub(crate) fn cancel_waiting(tx: &mut dyn Transaction, of: &DistributionId, now: Timestamp) -> Result<u64> {
+    let mut cancelled = 0;
+    for id in ids(tx, of)? {
+        if queue::cancel(tx, &id)? {
+            let update = "UPDATE distribution_deliveries SET status = $2, completed_at = $3 WHERE id = $1";
+            cancelled += tx.execute(update, params![id, DeliveryStatus::Cancelled, now])?;
+        }
+    }
+    Ok(cancelled)
+}
+
+/// Releases the deliveries of a distribution that was held in a sequential batch. Its timeout starts now.
+pub(crate) fn release(tx: &mut dyn Transaction, of: &DistributionId, now: Timestamp) -> Result<()> {
+    #[derive(Deserialize)]
+    struct Held {
+        id: DeliveryId,
+        created_at: Timestamp,
+        expires_at: Timestamp,
+    }
+    let query = "SELECT d.id, created_at, expires_at
+         FROM distribution_deliveries AS d JOIN distribution_jobs AS j ON j.id = distribution_id WHERE distribution_id = $1";
+    for held in tx.query_as::<Held>(query, params![of])? {
+        queue::release(tx, &held.id, now, now + held.expires_at.since(held.created_at))?;
+    }
+    Ok(())
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct FailedDelivery {
+    pub(crate) id: DeliveryId,
+    pub(crate) distribution_id: DistributionId,
+}
+
+pub(crate) fn failed_of(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<FailedDelivery>> {
+    tx.query_as(
+        select!(
+            FailedDelivery,
+            "FROM distribution_deliveries WHERE distribution_id = $1 AND status = $2"
+        ),
+        params![of, DeliveryStatus::Failed],
+    )
+}
+
+/// The deliveries to a destination that failed in a period, at most [`REPLAY_MAX`].
+pub(crate) fn failed_to(
+    tx: &mut dyn Transaction,
+    to: &DestinationId,
+    period: &Range<Timestamp>,
+) -> Result<Vec<FailedDelivery>> {
+    // The partial index applies only if the status is a literal.
+    let query = select!(
+        FailedDelivery,
+        "FROM distribution_deliveries WHERE destination_id = $1 AND status = 'failed' AND completed_at >= $2 AND completed_at < $3
+         ORDER BY completed_at LIMIT $4"
+    );
+    tx.query_as(query, params![to, period.start, period.end, REPLAY_MAX])
+}
+
+/// Queues a failed delivery again. False if another replay was faster.
+pub(crate) fn replay(tx: &mut dyn Transaction, id: &DeliveryId, now: Timestamp) -> Result<bool> {
+    let update = "UPDATE distribution_deliveries SET status = $2, completed_at = NULL WHERE id = $1";
+    Ok(queue::replay(tx, id, now, now + TIMEOUT_DEFAULT)?
+        && tx.execute(update, params![id, DeliveryStatus::Retry])? > 0)
+}

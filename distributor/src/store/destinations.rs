@@ -1,0 +1,101 @@
+//! The table `destinations`.
+
+use api_common::TenantId;
+use clock::Timestamp;
+use db::{Transaction, params, select};
+use distributor_api::destination::DestinationStatus;
+use distributor_api::{DeliveryId, DestinationId};
+use error::Error;
+
+use super::Result;
+use super::creators::{self, hidden_from};
+use crate::model::caller::Caller;
+use crate::model::destination::{Destination, Subscriber};
+
+/// Inserts or updates a destination. Fails with a conflict if another one has its name.
+pub(crate) fn save(tx: &mut dyn Transaction, destination: &Destination) -> error::Result<()> {
+    let Destination { id, owner, name, .. } = destination;
+    let namesake = "SELECT id FROM destinations WHERE owner = $1 AND name = $2 AND id <> $3";
+    if tx
+        .query_opt::<DestinationId>(namesake, params![owner, name, id])?
+        .is_some()
+    {
+        return Err(Error::conflict(format!("there is a destination {name:?} already")));
+    }
+    const WRITTEN_BY_JOBS: &[&str] = &["last_used", "usage_count", "is_healthy", "checked_at"];
+    Ok(tx.upsert_except("destinations", &["id"], WRITTEN_BY_JOBS, destination)?)
+}
+
+/// Fails with a conflict if the caller has registered too many.
+pub(crate) fn check_quota(tx: &mut dyn Transaction, caller: &Caller) -> error::Result<()> {
+    creators::check_quota(tx, "destinations", caller)
+}
+
+/// The destination with this id, of any owner.
+pub(crate) fn find(tx: &mut dyn Transaction, id: &DestinationId) -> Result<Option<Destination>> {
+    tx.query_opt(select!(Destination, "FROM destinations WHERE id = $1"), params![id])
+}
+
+/// Locks a destination that the caller may see, until the commit.
+pub(crate) fn lock(tx: &mut dyn Transaction, caller: &Caller, id: &DestinationId) -> error::Result<Destination> {
+    let found = tx.lock(
+        select!(
+            Destination,
+            "FROM destinations WHERE id = $1 AND owner = $2 AND creator IS DISTINCT FROM $3"
+        ),
+        params![id, caller.tenant, hidden_from(caller.creator)],
+    )?;
+    found.ok_or_else(|| Error::not_found(format!("no destination {id:?}")))
+}
+
+/// Locks the destination of a delivery until the commit. Returns its status.
+pub(crate) fn lock_status(tx: &mut dyn Transaction, delivery: &DeliveryId) -> Result<Option<DestinationStatus>> {
+    tx.lock(
+        "SELECT status FROM destinations WHERE id = (SELECT destination_id FROM distribution_deliveries WHERE id = $1)",
+        params![delivery],
+    )
+}
+
+/// All destinations that the caller may see, by name.
+pub(crate) fn list(tx: &mut dyn Transaction, caller: &Caller) -> Result<Vec<Destination>> {
+    tx.query_as(
+        select!(
+            Destination,
+            "FROM destinations WHERE owner = $1 AND creator IS DISTINCT FROM $2 ORDER BY name"
+        ),
+        params![caller.tenant, hidden_from(caller.creator)],
+    )
+}
+
+/// All destinations of `owner`, by name.
+pub(crate) fn subscribers(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec<Subscriber>> {
+    let query = select!(Subscriber, "FROM destinations WHERE owner = $1 ORDER BY name");
+    tx.query_as(query, params![owner])
+}
+
+/// Counts a delivery that has arrived.
+pub(crate) fn count_use(tx: &mut dyn Transaction, id: &DestinationId, now: Timestamp) -> Result<()> {
+    let update = "UPDATE destinations SET last_used = $2, usage_count = usage_count + 1 WHERE id = $1";
+    tx.send(update, params![id, now])
+}
+
+pub(crate) fn set_status(tx: &mut dyn Transaction, id: &DestinationId, status: DestinationStatus) -> Result<()> {
+    tx.send("UPDATE destinations SET status = $2 WHERE id = $1", params![id, status])
+}
+
+/// Stores the result of a health check. Returns the previous one.
+pub(crate) fn replace_health(
+    tx: &mut dyn Transaction,
+    id: &DestinationId,
+    is_healthy: bool,
+    now: Timestamp,
+) -> Result<Option<bool>> {
+    let previous = tx.query_opt("SELECT is_healthy FROM destinations WHERE id = $1", params![id])?;
+    let update = "UPDATE destinations SET is_healthy = $2, checked_at = $3 WHERE id = $1";
+    tx.send(update, params![id, is_healthy, now])?;
+    Ok(previous.flatten())
+}
+
+pub(crate) fn clear_health(tx: &mut dyn Transaction, id: &DestinationId) -> Result<()> {
+    tx.send("UPDATE destinations SET is_healthy = NULL WHERE id = $1", params![id])
+}

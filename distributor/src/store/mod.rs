@@ -1,0 +1,34 @@
+//! All SQL. Each function is part of the caller's transaction.
+//!
+//! `migrations/` describes the tables.
+
+pub(crate) mod audit;
+pub(crate) mod batches;
+pub(crate) mod creators;
+pub(crate) mod deliveries;
+pub(crate) mod destinations;
+pub(crate) mod distributions;
+pub(crate) mod listings;
+pub(crate) mod orders;
+pub(crate) mod privacy;
+pub(crate) mod retention;
+pub(crate) mod rules;
+pub(crate) mod secrets;
+pub(crate) mod streams;
+pub(crate) mod subscriptions;
+pub(crate) mod warnings;
+
+/// A released migration never changes.
+pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
+    jobs::queue::TABLES,
+    include_str!("../../migrations/0002_distributions.sql"),
+    include_str!("../../migrations/0003_batches_audit_health.sql"),
+    include_str!("../../migrations/0004_subscriptions.sql"),
+    include_str!("../../migrations/0005_streams_rules_privacy.sql"),
+    include_str!("../../migrations/0006_creators_chains_warnings.sql"),
+]);
+
+/// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.
+pub(crate) const SELF_FILLED_TABLES: &[&str] = &["stream_head", "streams"];
+
+type Result<T> = std::result::Result<T, db::DbError>;

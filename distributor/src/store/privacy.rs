@@ -1,0 +1,67 @@
+//! Finds and erases what is stored about a person.
+
+use api_common::TenantId;
+use clock::Timestamp;
+use db::{Transaction, params, select};
+use distributor_api::DistributionId;
+use distributor_api::distribution::DeliveryStatus;
+use distributor_api::privacy::Person;
+use serde::Deserialize;
+
+use super::{Result, deliveries};
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Mention {
+    pub(crate) id: DistributionId,
+    pub(crate) data_type: String,
+    pub(crate) created_at: Timestamp,
+}
+
+/// The distributions about a person that follow `person.after`, oldest first.
+pub(crate) fn mentions(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    person: &Person,
+    limit: usize,
+) -> Result<Vec<Mention>> {
+    tx.query_as(
+        select!(
+            Mention,
+            "FROM distribution_jobs WHERE owner = $1 AND data_subject = $2 AND id > $3 ORDER BY id LIMIT $4"
+        ),
+        params![
+            owner,
+            person.data_subject,
+            person.after.as_deref().unwrap_or_default(),
+            limit
+        ],
+    )
+}
+
+/// Deletes a distribution's payload, person and responses, and cancels what has not arrived.
+pub(crate) fn erase_distribution(tx: &mut dyn Transaction, id: &DistributionId, now: Timestamp) -> Result<()> {
+    for delivery in deliveries::ids(tx, id)? {
+        // Deleting the job also keeps an attempt in flight from recording its response.
+        jobs::queue::delete(tx, &delivery)?;
+    }
+    tx.send(
+        "UPDATE distribution_deliveries SET target = NULL, error_message = NULL, completed_at = coalesce(completed_at, $2),
+             status = CASE WHEN status IN ($3, $4) THEN status ELSE $5 END
+         WHERE distribution_id = $1",
+        params![id, now, DeliveryStatus::Success, DeliveryStatus::Failed, DeliveryStatus::Cancelled],
+    )?;
+    for statement in [
+        "DELETE FROM distribution_payloads WHERE distribution_id = $1",
+        "UPDATE distribution_attempts SET response_body = NULL, error_message = NULL
+             WHERE delivery_id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)",
+        "UPDATE distribution_jobs SET data_subject = NULL WHERE id = $1",
+    ] {
+        tx.send(statement, params![id])?;
+    }
+    Ok(())
+}
+
+pub(crate) fn erase_stream_events(tx: &mut dyn Transaction, owner: &TenantId, person: &Person) -> Result<()> {
+    let delete = "DELETE FROM stream_events WHERE owner = $1 AND data_subject = $2";
+    tx.send(delete, params![owner, person.data_subject])
+}

@@ -1,0 +1,86 @@
+//! Deletes old rows. Each function that takes `limit` deletes at most that many, and returns their number.
+
+use std::time::Duration;
+
+use clock::Timestamp;
+use db::{Transaction, params, select, sql};
+use distributor_api::DistributionId;
+use serde::Deserialize;
+
+use super::Result;
+
+pub(crate) fn delete_attempts(tx: &mut dyn Transaction, before: Timestamp, limit: u64) -> Result<u64> {
+    tx.execute(
+        "DELETE FROM distribution_attempts WHERE started_at < $1 AND (delivery_id, attempt_number) IN (
+             SELECT delivery_id, attempt_number FROM distribution_attempts WHERE started_at < $1 LIMIT $2)",
+        params![before, limit],
+    )
+}
+
+/// Deletes ended orders whose last step is more than `age` older than the newest step of any order.
+pub(crate) fn delete_orders(tx: &mut dyn Transaction, age: Duration, limit: u64) -> Result<u64> {
+    tx.execute(
+        "DELETE FROM orders_followed WHERE order_id IN (
+             SELECT order_id FROM orders_followed
+             WHERE is_open = 0 AND last_at < (SELECT max(last_at) FROM orders_followed) - $1 LIMIT $2)",
+        params![age.as_secs() * 1_000, limit],
+    )
+}
+
+/// Deletes the oldest events of the streams: up to `limit` that nobody has read, and as many others.
+pub(crate) fn delete_stream_events(tx: &mut dyn Transaction, before: Timestamp, limit: u64) -> Result<u64> {
+    const OLDEST: &str = "SELECT id FROM stream_events WHERE created_at < $1 ORDER BY created_at LIMIT $2";
+    let oldest = params![before, limit];
+    let unread = tx.execute(
+        sql!("DELETE FROM stream_events WHERE position IS NULL AND id IN ({OLDEST})"),
+        oldest,
+    )?;
+    if unread > 0 {
+        // Skip their numbers, so that a reader that reconnects notices the gap.
+        tx.send("UPDATE stream_head SET position = position + $1", params![unread])?;
+    }
+    Ok(unread + tx.execute(sql!("DELETE FROM stream_events WHERE id IN ({OLDEST})"), oldest)?)
+}
+
+pub(crate) fn delete_audit_entries(tx: &mut dyn Transaction, before: Timestamp) -> Result<()> {
+    tx.send("DELETE FROM audit_log WHERE created_at < $1", params![before])
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Ended {
+    pub(crate) id: DistributionId,
+    pub(crate) completed_at: Timestamp,
+}
+
+/// The distributions that ended first.
+pub(crate) fn oldest_ended(tx: &mut dyn Transaction, limit: u64) -> Result<Vec<Ended>> {
+    tx.query_as(
+        select!(
+            Ended,
+            "FROM distribution_jobs WHERE completed_at IS NOT NULL ORDER BY completed_at LIMIT $1"
+        ),
+        params![limit],
+    )
+}
+
+/// Deletes a distribution with all that belongs to it.
+pub(crate) fn delete_distribution(tx: &mut dyn Transaction, id: &DistributionId) -> Result<()> {
+    for statement in [
+        "DELETE FROM jobs WHERE id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)",
+        "DELETE FROM distribution_attempts WHERE delivery_id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)",
+        "DELETE FROM distribution_deliveries WHERE distribution_id = $1",
+        "DELETE FROM distribution_payloads WHERE distribution_id = $1",
+        "DELETE FROM distribution_jobs WHERE id = $1",
+    ] {
+        tx.send(statement, params![id])?;
+    }
+    Ok(())
+}
+
+pub(crate) fn delete_empty_batches(tx: &mut dyn Transaction, before: Timestamp) -> Result<()> {
+    tx.send(
+        "DELETE FROM distribution_batches WHERE created_at < $1
+             AND NOT EXISTS (SELECT 1 FROM distribution_jobs WHERE batch_id = distribution_batches.id)",
+        params![before],
+    )
+}

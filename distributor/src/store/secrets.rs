@@ -1,0 +1,24 @@
+//! Finds a sealed text, with which a key can be tested.
+
+use db::{Transaction, params};
+use jobs::JobState;
+
+use super::Result;
+use crate::model::vault::SealedText;
+
+/// A sealed text of a destination, a subscription, or a delivery that has a job in another state than `ignored`.
+pub(crate) fn any_sealed(tx: &mut dyn Transaction, ignored: Option<JobState>) -> Result<Option<SealedText>> {
+    for query in [
+        "SELECT secret FROM destinations LIMIT 1",
+        "SELECT body FROM report_subscriptions LIMIT 1",
+    ] {
+        if let Some(sealed) = tx.query_opt(query, &[])? {
+            return Ok(Some(sealed));
+        }
+    }
+    tx.query_opt(
+        "SELECT target FROM distribution_deliveries
+         WHERE id IN (SELECT id FROM jobs WHERE state IS DISTINCT FROM $1) AND target IS NOT NULL ORDER BY id DESC LIMIT 1",
+        params![ignored],
+    )
+}

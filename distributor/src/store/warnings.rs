@@ -1,0 +1,55 @@
+//! The warnings that are stored with rules and subscriptions.
+
+use api_common::TenantId;
+use clock::Timestamp;
+use db::{Json, Transaction, columns, params};
+
+use super::Result;
+use crate::model::diagnostics::{Diagnostics, StoredWarnings};
+use crate::model::rule::RuleId;
+use crate::model::task::SubscriptionKey;
+
+const RULES: &str = "distribution_rules";
+const SUBSCRIPTIONS: &str = "report_subscriptions";
+
+/// A row whose expressions are evaluated.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Subject<'a> {
+    Rule(&'a RuleId),
+    Subscription(&'a SubscriptionKey),
+}
+
+/// Adds warnings to those that are stored with `subject`. Without warnings it costs no query.
+pub(crate) fn record(
+    tx: &mut dyn Transaction,
+    subject: Subject<'_>,
+    diagnostics: &Diagnostics,
+    now: Timestamp,
+) -> Result<()> {
+    if diagnostics.warnings().is_empty() {
+        return Ok(());
+    }
+    let (table, id) = match subject {
+        Subject::Rule(id) => (RULES, id.as_str()),
+        Subject::Subscription(id) => (SUBSCRIPTIONS, id.as_str()),
+    };
+    let query = format!("SELECT {} FROM {table} WHERE id = $1", columns::<StoredWarnings>());
+    let stored = tx.query_opt(&query, params![id])?;
+    let Some(merged) = stored.and_then(|stored| diagnostics.merge(stored, now)) else {
+        return Ok(());
+    };
+    // The texts may quote a payload, which must stay out of the log.
+    tracing::warn!(table, id, "a filter or template has warnings; its listing shows them");
+    let update = format!("UPDATE {table} SET warnings = $2, warned_at = $3 WHERE id = $1");
+    tx.send(&update, params![id, Json(merged), now])
+}
+
+/// Deletes all warnings of `owner`.
+pub(crate) fn clear(tx: &mut dyn Transaction, owner: &TenantId) -> Result<()> {
+    for table in [RULES, SUBSCRIPTIONS] {
+        let update =
+            format!("UPDATE {table} SET warnings = NULL, warned_at = NULL WHERE owner = $1 AND warnings IS NOT NULL");
+        tx.send(&update, params![owner])?;
+    }
+    Ok(())
+}
