@@ -37,13 +37,8 @@ pub fn date(field: &str, text: &str) -> Result<i64, Refusal> {
     refusal(checks::date(field, text)).map(Timestamp::as_millis)
 }
 
-pub fn period(from: (&str, Option<&str>), to: (&str, Option<&str>)) -> Result<std::ops::Range<i64>, Refusal> {
-    let period = refusal(checks::period(from, to))?;
-    Ok(period.start.as_millis()..period.end.as_millis())
-}
-
 /// The time in a column, as JSON.
-pub fn time(row: &jobs::db::Row, column: usize) -> Result<Value, jobs::DbError> {
+pub fn time(row: &db::Row, column: usize) -> Result<Value, db::DbError> {
     Ok(row.get::<Option<i64>>(column)?.map(show_time).into())
 }
 

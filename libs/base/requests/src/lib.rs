@@ -1,10 +1,10 @@
-//! Keeps the released paths of items that live in `api-common`, `error`, `clock` and `service`. Depend on those instead.
+//! Keeps the released paths of items that live in `api-common`, `error`, `db-service` and `service`. Depend on those instead.
 
 pub mod checks;
 mod refusal;
 pub mod stored;
 
-pub use api_common::{chain, object};
+pub use api_common::object;
 pub use refusal::Refusal;
 pub use service::http::with_coded_errors as with_own_errors;
 pub use stored::Store;

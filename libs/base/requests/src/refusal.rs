@@ -1,7 +1,7 @@
 //! The released form of [`Error`].
 
+use db::DbError;
 use error::Error;
-use jobs::DbError;
 use service::http::ApiError;
 
 /// Why a request is refused. The API turns it into an error response.

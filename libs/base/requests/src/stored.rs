@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use jobs::{Database, DbError, Transaction};
+use db::{Database, DbError, Transaction};
 use serde::Serialize;
 use service::http::{ApiError, detached};
 use tokio::sync::Notify;
