@@ -8,8 +8,9 @@ use access::Access;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use db::{DbError, Transaction};
+use db::{Database, DbError, Migrations, Transaction};
 use error::Error;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, Stream, StreamExt as _};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -19,13 +20,13 @@ use service::http::{ApiError, Json, Routes, Server, Table, health, serve_router,
 use service::metrics::Metrics;
 use service::{Shutdown, Tasks};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep};
 
 use crate::export::{self, Output};
+use crate::import;
 use crate::protocol::{Begin, Finish, HOLD_MAX_SEC, HoldRequest, Line, PAGE_MAX_BYTES, Rows, Service, Status};
-use crate::tables::WORKERS;
-use crate::{Snapshots, import};
+use crate::tables::{Schema, WORKERS};
 
 /// A page, with room for the rest of its request.
 const BODY_MAX_BYTES: usize = PAGE_MAX_BYTES + (64 << 10);
@@ -49,18 +50,69 @@ pub const TAG: (&str, &str) = (
 #[schemars(inline)]
 struct Accepted {}
 
+/// Snapshots that are read at the same time. Each occupies a thread and a connection to the database.
+const EXPORTS_MAX: usize = 2;
+
+/// The backup routes of one service. Clones share them.
+#[derive(Debug, Clone)]
+pub struct Snapshots {
+    service: Service,
+    db: Database,
+    schema: Schema,
+    exports: Arc<Semaphore>,
+    accepts_restore: bool,
+}
+
+impl Snapshots {
+    /// `self_filled` names the tables that have rows although nobody has used the service. A database with rows only there counts as
+    /// empty.
+    #[must_use]
+    pub fn new(service: Service, db: Database, migrations: Migrations, self_filled: &'static [&'static str]) -> Self {
+        Self {
+            service,
+            schema: Schema {
+                migrations,
+                self_filled,
+                is_postgres: db.is_shared(),
+            },
+            db,
+            exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
+            accepts_restore: false,
+        }
+    }
+
+    /// The routes that a running service has. All need the role `admin`.
+    pub fn routes(&self) -> Routes {
+        let mut routes = backup_routes(self.service);
+        if self.accepts_restore {
+            routes = routes.merge(restore_routes(self.service));
+        }
+        routes.with_state(self.clone())
+    }
+
+    /// Whether a restore has begun and not finished. The service must then run [`Self::serve_restore`] and nothing else.
+    ///
+    /// # Errors
+    /// Those of the database.
+    pub fn is_half_restored(&self) -> BoxFuture<'_, Result<bool, DbError>> {
+        let schema = self.schema;
+        Box::pin(self.db.read(move |tx| import::is_unfinished(tx, schema)))
+    }
+
+    /// Serves backups and restores until `shutdown`. The service is not ready, and the rest of its API responds with 503.
+    pub fn serve_restore(self, listener: TcpListener, access: &Access, shutdown: Shutdown) -> BoxFuture<'_, ()> {
+        let snapshots = Self {
+            accepts_restore: true,
+            ..self
+        };
+        Box::pin(serve_restore(snapshots, listener, access, shutdown))
+    }
+}
+
 /// All backup and restore routes of a service, for its OpenAPI document.
 #[must_use]
 pub fn table(service: Service) -> Table {
     backup_routes(service).merge(restore_routes(service)).table()
-}
-
-pub(crate) fn routes(snapshots: &Snapshots) -> Routes {
-    let mut routes = backup_routes(snapshots.service);
-    if snapshots.accepts_restore {
-        routes = routes.merge(restore_routes(snapshots.service));
-    }
-    routes.with_state(snapshots.clone())
 }
 
 fn backup_routes(service: Service) -> Routes<Snapshots> {
@@ -88,7 +140,7 @@ fn restore_routes(service: Service) -> Routes<Snapshots> {
     Routes::new().group(TAG.0, routes.map(|route| route.errors(&[404, 409])))
 }
 
-pub(crate) async fn serve_restore(snapshots: Snapshots, listener: TcpListener, access: &Access, shutdown: Shutdown) {
+async fn serve_restore(snapshots: Snapshots, listener: TcpListener, access: &Access, shutdown: Shutdown) {
     const REST: &str = "/api/v1/{*rest}";
     if snapshots.is_half_restored().await.unwrap_or(false) {
         tracing::warn!(service = %snapshots.service, "the database holds only a part of a backup: {WAITING}");
@@ -99,7 +151,8 @@ pub(crate) async fn serve_restore(snapshots: Snapshots, listener: TcpListener, a
     access.start(&tasks);
     tasks.check("restore", Duration::ZERO).failed(WAITING);
     let reject = || async { ApiError::unavailable(WAITING).retry_after_sec(10) };
-    let routes = routes(&snapshots)
+    let routes = snapshots
+        .routes()
         .get("/health", Right::Public, health)
         .get("/health/live", Right::Public, health)
         .get(REST, Right::Public, reject)

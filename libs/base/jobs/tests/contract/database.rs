@@ -80,13 +80,13 @@ async fn values_return_as_they_were_stored() {
             .await
             .unwrap()
             .remove(0);
-        assert_eq!(row.get::<String>(0).unwrap(), text);
+        assert_eq!(row.by_name::<String>("t").unwrap(), text);
         assert_eq!(
-            (row.get::<i64>(1).unwrap(), row.get::<f64>(2).unwrap()),
+            (row.by_name::<i64>("n").unwrap(), row.by_name::<f64>("r").unwrap()),
             (i64::MIN, 0.1)
         );
-        assert_eq!(row.get::<Option<String>>(3).unwrap(), None);
-        row.get::<i64>(0).unwrap_err();
+        assert_eq!(row.by_name::<Option<String>>("gap").unwrap(), None);
+        row.by_name::<i64>("t").unwrap_err();
     }
 }
 
