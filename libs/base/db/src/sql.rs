@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::fmt;
 use std::rc::Rc;
 
 use foldhash::fast::RandomState;
@@ -27,37 +26,14 @@ macro_rules! select {
     };
 }
 
-/// The fields of a struct, displayed as a select list.
-#[derive(Debug, Clone, Copy)]
-pub struct Columns {
-    names: Names,
-    table: Option<&'static str>,
-}
-
-/// The columns that are needed to read `T`.
+/// The fields of the struct `T`, as a select list.
 ///
 /// # Panics
 /// If `T` is not a struct with named fields.
 #[must_use]
-pub fn columns<T: DeserializeOwned>() -> Columns {
+pub fn columns<T: DeserializeOwned>() -> String {
     let names = api_common::field_names::<T>().expect("a row is a struct without `flatten`");
-    Columns { names, table: None }
-}
-
-impl Columns {
-    /// The same columns, qualified with the name or alias of a table.
-    #[must_use]
-    pub fn of(self, table: &'static str) -> Self {
-        let table = Some(table);
-        Self { table, ..self }
-    }
-}
-
-impl fmt::Display for Columns {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let prefix = self.table.map(|table| format!("{table}.")).unwrap_or_default();
-        write!(f, "{prefix}{}", self.names.join(&format!(", {prefix}")))
-    }
+    names.join(", ")
 }
 
 /// How a struct is written.

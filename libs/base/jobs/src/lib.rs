@@ -37,5 +37,5 @@ pub use handler::{Handler, Next};
 pub use job::{Job, JobState, NEVER, ON_HOLD, Priority, Time};
 pub use pauses::LaneHealth;
 pub use settle::{Outcome, SettleError, Settled};
-pub use task::{NewTask, TaskHandler, find_task};
+pub use task::{NewTask, TaskHandler};
 pub use worker::Worker;

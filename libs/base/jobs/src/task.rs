@@ -6,9 +6,9 @@
 use std::pin::Pin;
 
 use clock::Timestamp;
-use db::{DbError, Transaction, params, select};
+use db::{DbError, Transaction};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use crate::handler::{Handler, Next};
 use crate::job::{Job, Priority};
@@ -60,20 +60,6 @@ impl<T: Serialize> NewTask<'_, T> {
             expires_at: self.expires_at.as_millis(),
         })
     }
-}
-
-/// The task of a job in any state.
-///
-/// # Errors
-/// The database failed, or the job does not fit the enum.
-pub fn find_task<T: DeserializeOwned>(tx: &mut dyn Transaction, id: &str) -> Result<Option<T>, DbError> {
-    #[derive(Deserialize)]
-    struct TaskRow {
-        kind: String,
-        body: String,
-    }
-    let row: Option<TaskRow> = tx.query_opt(select!(TaskRow, "FROM jobs WHERE id = $1"), params![id])?;
-    row.map(|row| db::from_variant(&row.kind, &row.body)).transpose()
 }
 
 /// What a service does with its jobs. A job that does not fit [`Task`](Self::Task) never reaches it, and is marked as dead.

@@ -6,7 +6,7 @@ use clock::Timestamp;
 use db::{DbError, Json, Transaction, params, select};
 use futures_util::future::{join_all, try_join_all};
 use jobs::queue::settle;
-use jobs::{Job, NEVER, NewTask, Next, Outcome, Priority, SettleError, Settled, TaskHandler, find_task};
+use jobs::{Job, NEVER, NewTask, Next, Outcome, Priority, SettleError, Settled, TaskHandler};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -275,7 +275,6 @@ async fn a_task_is_stored_as_kind_and_body_and_an_unreadable_one_dies() {
                     expires_at,
                 };
                 job.enqueue(tx)?;
-                assert_eq!(find_task(tx, id)?, Some(task));
             }
             tx.send("UPDATE jobs SET kind = 'unknown' WHERE id = '4'", &[])?;
             tx.query_as::<String>("SELECT kind || ':' || body FROM jobs ORDER BY id", &[])
