@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use clock::Timestamp;
 use db::{Database, DbError};
-use distributor_api::message::{EventMetadata, StreamEvent};
-use error::{Error, Result};
-use serde_json::value::RawValue;
+use error::Result;
+use expr::Json;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
@@ -36,33 +35,24 @@ const GAP: &str = "stream_gap";
 #[derive(Debug)]
 pub(crate) struct NumberedEvent {
     pub(crate) number: i64,
-    /// A [`StreamEvent`] in one line.
+    /// A [`StreamEvent`](distributor_api::stream::StreamEvent) in one line.
     pub(crate) message: String,
 }
 
 impl NumberedEvent {
-    fn new(row: EventRow) -> Result<Self> {
-        let raw = |json| RawValue::from_string(json).map_err(Error::internal);
-        let event = StreamEvent {
-            event_id: row.position.to_string(),
-            timestamp: row.happened_at,
-            data_type: row.data_type,
-            // JSON strings cannot contain raw line breaks, so this changes only whitespace.
-            report_data: raw(row.payload.replace(['\n', '\r'], " "))?,
-            routing: raw(row.routing)?,
-            metadata: EventMetadata {
-                source_service: SOURCE_SERVICE.to_owned(),
-            },
-        };
-        let message = serde_json::to_string(&event).map_err(Error::internal)?;
-        Ok(Self {
-            number: row.position,
-            message,
-        })
+    /// Joins the stored JSON. Serializing a struct would parse each payload again for each reader.
+    fn new(row: EventRow) -> Self {
+        let (number, at, kind, routing) = (row.position, row.happened_at, Json::from(row.data_type), row.routing);
+        // JSON strings cannot contain raw line breaks, so this changes only whitespace.
+        let payload = row.payload.replace(['\n', '\r'], " ");
+        let message = format!(
+            r#"{{"event_id":"{number}","timestamp":"{at}","data_type":{kind},"report_data":{payload},"routing":{routing},"metadata":{{"source_service":"{SOURCE_SERVICE}"}}}}"#
+        );
+        Self { number, message }
     }
 
     /// Says that the events up to this number are missing.
-    fn gap(position: i64, now: Timestamp) -> Result<Self> {
+    fn gap(position: i64, now: Timestamp) -> Self {
         Self::new(EventRow {
             position,
             data_type: GAP.to_owned(),
@@ -185,7 +175,7 @@ impl Streams {
             // 0 is before all events.
             Some(after) if after == 0 || (oldest - 1..=head).contains(&after) => after,
             Some(_) => {
-                waiting.push_back(NumberedEvent::gap(oldest - 1, now)?);
+                waiting.push_back(NumberedEvent::gap(oldest - 1, now));
                 oldest - 1
             }
         };
@@ -243,7 +233,7 @@ impl Reader {
         for row in page.await? {
             self.at = row.position;
             if self.feed.wants(&row.data_type) {
-                self.waiting.push_back(NumberedEvent::new(row)?);
+                self.waiting.push_back(NumberedEvent::new(row));
             }
         }
         Ok(self.at != after)
@@ -254,5 +244,19 @@ impl Reader {
         if now.since(self.kept_open_at) > RENEW_INTERVAL && self.streams.keep_open(&self.feed, now).await.is_ok() {
             self.kept_open_at = now;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use distributor_api::stream::StreamEvent;
+
+    use super::*;
+
+    #[test]
+    fn a_message_is_what_the_documented_type_writes() {
+        let message = NumberedEvent::gap(7, Timestamp::EPOCH).message;
+        let event: StreamEvent = serde_json::from_str(&message).unwrap();
+        assert_eq!(serde_json::to_string(&event).unwrap(), message);
     }
 }

@@ -11,6 +11,7 @@ KEY = "Idempotency-Key"
 KEY_MAX = 255  # characters, as the document says
 REQUEST = "Request-Id"
 ATTEMPT = "Request-Attempt"
+ENDPOINT_MAX = 2048  # characters, as the document says
 KV_FIELDS = set("ops ordered atomic op key request_id value old new version ttl_sec fence owner token".split())
 RECEIVER = os.environ.get("RECEIVER", "")
 ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION")  # fields with somebody whom our services call
@@ -34,6 +35,11 @@ def before_call(context, case, kwargs):
     body = case.body if isinstance(case.body, dict) else {}
     prepare(body)
     name_receivers(body)
+    replace_endpoint(body.get("configuration"))
+    options = body.get("options")
+    key = options.get("idempotency_key") if isinstance(options, dict) else None
+    if isinstance(key, str) and key.isprintable() and 0 < len(key) <= KEY_MAX:
+        options["idempotency_key"] = (uuid.uuid4().hex + key)[:KEY_MAX]
     operations = body.get("ops")
     for change in [body, *(operations if isinstance(operations, list) else [])]:
         if not isinstance(change, dict):
@@ -64,6 +70,13 @@ def prepare(value: object) -> None:
             prepare(item)
 
 
+def replace_endpoint(receiver: object) -> None:
+    """Points a receiver at the test's own. The form of an endpoint depends on the protocol, so the schema allows any text."""
+    endpoint = receiver.get("endpoint") if isinstance(receiver, dict) else None
+    if isinstance(endpoint, str) and 0 < len(endpoint) <= ENDPOINT_MAX:
+        receiver["endpoint"] = RECEIVER
+
+
 def name_receivers(body: dict) -> None:
     """Gives each receiver in a submission an address, because none is registered, and a name of its own.
 
@@ -77,6 +90,7 @@ def name_receivers(body: dict) -> None:
     for submission in [body, *distributions]:
         receivers = submission.get("destinations") if isinstance(submission, dict) else None
         for number, receiver in enumerate(receivers if isinstance(receivers, list) else []):
+            replace_endpoint(receiver)
             if isinstance(receiver, dict) and re.fullmatch("[A-Za-z0-9_-]{1,100}", str(receiver.get("name", ""))):
                 receiver["name"] = f"{number}-{receiver['name']}"[:100]
                 if receiver.get("endpoint") is None:

@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use clock::Clock;
-use distributor_api::message::{StreamEvent, StreamQuery};
+use distributor_api::stream::{StreamEvent, StreamQuery};
 use distributor_api::subscription::Channel;
 use error::Error;
 use futures_util::{SinkExt, StreamExt};

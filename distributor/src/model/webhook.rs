@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use clock::Timestamp;
-use distributor_api::message::Webhook;
 use expr::Json;
 
 /// Builds the body. The JSON in `payload` is copied verbatim unless fields are renamed, which happens in the order of their old
@@ -18,12 +17,11 @@ pub(crate) fn body(
     renamed: &BTreeMap<String, String>,
 ) -> serde_json::Result<String> {
     if renamed.is_empty() {
-        let data = serde_json::from_str(payload)?;
-        return serde_json::to_string(&Webhook {
-            data_type,
-            timestamp,
-            data,
-        });
+        // Serializing a struct would parse up to a megabyte in each attempt. The payload was validated when it was stored.
+        let data_type = Json::from(data_type);
+        return Ok(format!(
+            r#"{{"type":{data_type},"timestamp":"{timestamp}","data":{payload}}}"#
+        ));
     }
     let (at, data) = (timestamp.to_string().into(), payload.parse()?);
     let mut body = Json::object([("type", data_type.into()), ("timestamp", at), ("data", data)]);

@@ -1,6 +1,7 @@
 //! What one transaction does: each operation applies the rules of `model` and stores the result with `store`.
 //!
-//! A transaction may be repeated, so an operation has no effect outside it, and first looks for its own rows.
+//! A transaction may be repeated, so an operation has no effect outside it. After a commit whose reply was lost, submissions,
+//! batches, reports and added rules find their own rows; the other operations run again.
 //!
 //! - `submit`: accepts submissions and batches; `routing`: finds the receivers of an event
 //! - `completion`: what follows when a distribution ends; `control`: cancels and replays

@@ -27,17 +27,27 @@ pub(crate) enum Resource<'a> {
     Person,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-struct AuditRow {
+#[derive(Debug, Serialize)]
+struct NewEntry<'a> {
     id: String,
-    owner: TenantId,
+    owner: &'a TenantId,
     action: AuditAction,
     resource_type: ResourceType,
-    resource_id: String,
+    resource_id: &'a str,
     details: Json<AuditDetails>,
     created_at: Timestamp,
     #[serde(with = "null_as_default")]
     creator: Creator,
+}
+
+/// Read as text, so that one entry of a newer release, or a damaged one, does not hide all others.
+#[derive(Debug, Deserialize)]
+struct AuditRow {
+    created_at: Timestamp,
+    action: String,
+    resource_type: String,
+    resource_id: String,
+    details: String,
 }
 
 /// Records an action, in the transaction that performs it.
@@ -56,12 +66,12 @@ pub(crate) fn record(
         Resource::Rule(name) => (ResourceType::Rule, name, Creator::Staff),
         Resource::Person => (ResourceType::Person, "", Creator::Staff),
     };
-    let row = AuditRow {
+    let row = NewEntry {
         id: new_id(),
-        owner: owner.clone(),
+        owner,
         action,
         resource_type,
-        resource_id: resource_id.to_owned(),
+        resource_id,
         details: Json(details),
         created_at: now,
         creator,
@@ -97,7 +107,36 @@ pub(crate) fn list(
         action: row.action,
         resource_type: row.resource_type,
         resource_id: row.resource_id,
-        details: row.details.0,
+        details: serde_json::from_str(&row.details).unwrap_or_default(),
     };
     Ok(rows.into_iter().map(entry).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_entry_that_this_release_cannot_type_is_listed() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = db::Database::sqlite(&dir.path().join("a.db"), crate::store::MIGRATIONS)
+            .await
+            .unwrap();
+        let listed = db.write(|tx| {
+            tx.execute(
+                "INSERT INTO audit_log VALUES ('1', 'o', 'merge', 'zone', 'z', '{damaged', 0, NULL)",
+                &[],
+            )?;
+            list(
+                tx,
+                &"o".into(),
+                Creator::Staff,
+                &(Timestamp::EPOCH..Timestamp::MAX),
+                Page::LARGEST,
+            )
+        });
+        let entry = listed.await.unwrap().remove(0);
+        assert_eq!((&*entry.action, &*entry.resource_type), ("merge", "zone"));
+        assert!(entry.details.is_null());
+    }
 }

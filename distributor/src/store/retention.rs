@@ -1,4 +1,4 @@
-//! Deletes old rows. Each function that takes `limit` deletes at most that many, and returns their number.
+//! Deletes old rows. A deletion that takes `limit` applies it to each statement, and returns the number of deleted rows.
 
 use std::time::Duration;
 

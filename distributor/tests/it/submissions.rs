@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use distributor_api::audit::{AuditAction, AuditLog};
+use distributor_api::audit::AuditLog;
 use distributor_api::distribution::BatchDetails;
 use reqwest::Method;
 use serde::Deserialize;
@@ -297,8 +297,8 @@ async fn the_audit_log_tells_who_did_what() {
     let log: AuditLog = distributor
         .get_as("/distribution/audit?from_date=2026-01-01&limit=3")
         .await;
-    let actions: Vec<_> = log.entries.iter().map(|one| one.action).collect();
-    assert_eq!(actions, [AuditAction::Submit, AuditAction::Register], "{log:?}");
+    let actions: Vec<_> = log.entries.iter().map(|one| one.action.as_str()).collect();
+    assert_eq!(actions, ["submit", "register"], "{log:?}");
     assert_eq!(log.entries[0].resource_id, id);
 }
 

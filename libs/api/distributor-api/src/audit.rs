@@ -28,10 +28,15 @@ pub struct AuditLog {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct AuditEntry {
     pub at: Timestamp,
-    pub action: AuditAction,
-    pub resource_type: ResourceType,
+    // The log is kept for years and shared with other releases, so an entry is shown as it is stored, even if this one cannot type it.
+    #[schemars(with = "AuditAction")]
+    pub action: String,
+    #[schemars(with = "ResourceType")]
+    pub resource_type: String,
     pub resource_id: String,
-    pub details: AuditDetails,
+    /// Null if the stored details cannot be read.
+    #[schemars(with = "Option<AuditDetails>")]
+    pub details: serde_json::Value,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

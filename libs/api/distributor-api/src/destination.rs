@@ -10,7 +10,7 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-use crate::schema::{Date, FieldMapping, Headers, Lines, Method, Name, Url};
+use crate::schema::{Date, Endpoint, FieldMapping, Headers, Lines, Method, Name, Url};
 use crate::values::{Creator, DestinationId, DistributionId, TEXT_MAX};
 
 /// The range of a health check's `interval_seconds`.
@@ -85,7 +85,7 @@ fn require_basics(schema: &mut Schema) {
     *schema = destination.try_into().expect("it is still an object");
 }
 
-/// The fields to change. Those that are missing or null stay as they are.
+/// The fields to change. Those that are missing or null stay as they are, except that a null `health_check` ends the checks.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct DestinationChange {
     #[schemars(with = "Option<Name>")]
@@ -116,7 +116,7 @@ fn keep_null<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Option<HealthCh
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct ConfigurationChange {
-    #[schemars(with = "Option<Url>")]
+    #[schemars(with = "Option<Endpoint>")]
     pub endpoint: Option<String>,
     #[schemars(with = "Option<Method>")]
     pub method: Option<String>,
@@ -197,7 +197,10 @@ pub struct DestinationWithSecret {
     pub registered_at: Timestamp,
     pub last_health_check: Option<Timestamp>,
     pub health_status: HealthStatus,
-    /// Signs the webhooks.
+    /// Signs the webhooks as [Standard Webhooks](https://www.standardwebhooks.com) specifies. To verify one, join the headers
+    /// `webhook-id` and `webhook-timestamp` and the raw body with dots, and compute the HMAC-SHA256 of that. Its key is the
+    /// base64-decoded text after `whsec_`. `v1,` followed by the result in base64 must be among the space-separated values of the
+    /// header `webhook-signature`.
     #[schemars(pattern("^whsec_"))]
     pub secret: String,
 }

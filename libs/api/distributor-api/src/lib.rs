@@ -11,10 +11,10 @@
 pub mod audit;
 pub mod destination;
 pub mod distribution;
-pub mod message;
 pub mod privacy;
 pub mod rule;
 mod schema;
+pub mod stream;
 pub mod submission;
 pub mod subscription;
 mod values;

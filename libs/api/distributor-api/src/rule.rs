@@ -11,9 +11,10 @@ use crate::values::{Priority, TEXT_MAX};
 
 /// Drops, routes, prioritises or transforms order events, and submissions that name no destinations.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-#[schemars(extend("examples" = [
-    {"name": "failures-first", "conditions": {"events": ["delivery_failed"]}, "actions": {"priority": "high"}}
-]))]
+#[schemars(extend("examples" = [{
+    "name": "failures-first", "description": "", "priority": 0, "enabled": true,
+    "conditions": {"events": ["delivery_failed"]}, "actions": {"drop": false, "destinations": [], "priority": "high"}
+}]))]
 pub struct Rule {
     #[schemars(with = "Name")]
     pub name: String,

@@ -32,6 +32,19 @@ pub(crate) struct Url(
     String,
 );
 
+/// Its form depends on the protocol:
+///
+/// - `REST`, `SLACK`: `https://HOST/PATH`
+/// - `EMAIL`: an e-mail address
+/// - `AMQP`: `EXCHANGE/ROUTING_KEY`, or the name of a queue
+/// - `S3`: `https://SERVER/BUCKET/FOLDER`
+/// - `SFTP`: `sftp://USER@SERVER/FOLDER`
+///
+/// `http` and internal addresses work only where the settings allow them.
+#[derive(JsonSchema)]
+#[schemars(inline, example = &"https://shop.example/hook")]
+pub(crate) struct Endpoint(#[schemars(length(min = 1, max = TEXT_MAX))] String);
+
 /// The default is POST.
 #[derive(JsonSchema)]
 #[schemars(inline, rename_all = "UPPERCASE")]
@@ -64,7 +77,6 @@ pub(crate) struct Date(#[schemars(pattern(DATE))] String);
 const DATE: &str =
     "^[2-9][0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])(T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z)?$";
 
-/// An e-mail address, a URL, or the name of a registered destination.
 #[derive(JsonSchema)]
 #[schemars(inline)]
 pub(crate) struct Address(#[schemars(length(max = TEXT_MAX))] String);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
 use crate::destination::Protocol;
-use crate::schema::{Headers, Line, Method, Name, Url};
+use crate::schema::{Endpoint, Headers, Line, Method, Name, Url};
 use crate::values::{BatchId, DistributionId, LABEL_MAX, Priority};
 
 /// The largest `timeout_seconds`.
@@ -67,8 +67,9 @@ pub struct Target {
     #[schemars(with = "Name")]
     pub name: String,
     pub protocol: Option<Protocol>,
-    /// Needed unless `name` is that of a registered destination.
-    #[schemars(with = "Option<Url>")]
+    /// Needed unless `name` is that of a registered destination. A URL, an e-mail address or an AMQP route, depending on
+    /// `protocol`.
+    #[schemars(with = "Option<Endpoint>")]
     pub endpoint: Option<String>,
     #[schemars(with = "Option<Method>")]
     pub method: Option<String>,

@@ -80,10 +80,11 @@ pub enum Format {
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("examples" = [{
-    "subscription_id": "daily", "subscriber_id": "ops", "report_types": ["PERFORMANCE_REPORT"],
+    "subscription_id": "daily", "subscriber_id": "ops", "subscription_type": "SCHEDULED",
+    "report_types": ["PERFORMANCE_REPORT"], "filters": {}, "status": "active",
     "delivery_preferences": {
         "channels": ["API_WEBHOOK"], "notification_settings": {"API_WEBHOOK": "https://shop.example/reports"},
-        "schedule": "0 7 * * *", "timezone": "Europe/Rome"
+        "schedule": "0 7 * * *", "timezone": "Europe/Rome", "format_preferences": []
     }
 }]))]
 pub struct Subscription {
@@ -134,7 +135,7 @@ impl Subscription {
 pub struct DeliveryPreferences {
     #[schemars(length(min = 1))]
     pub channels: Vec<Channel>,
-    /// Minute, hour, day, month and weekday, as in cron.
+    /// Minute, hour, day, month and weekday, as in cron. With six fields, the first one is the second.
     #[schemars(example = &"0 7 * * *")]
     pub schedule: Option<String>,
     #[serde(default = "utc")]
@@ -142,7 +143,8 @@ pub struct DeliveryPreferences {
     pub timezone: String,
     #[serde(default)]
     pub format_preferences: Vec<Format>,
-    /// The address of each channel except `DASHBOARD_NOTIFICATION`.
+    /// The address of each channel: an e-mail address, a URL, or the name of a registered destination.
+    /// `DASHBOARD_NOTIFICATION` needs none, and ignores one with a warning.
     #[serde(default)]
     #[schemars(with = "BTreeMap<Channel, Address>")]
     pub notification_settings: BTreeMap<Channel, String>,

@@ -1,20 +1,10 @@
-//! What receivers get: webhooks, and the events of streams.
+//! Streams of events.
 
 use clock::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
-
-/// The body of a webhook, unless its destination renames fields.
-#[derive(Debug, Clone, Serialize)]
-pub struct Webhook<'a> {
-    #[serde(rename = "type")]
-    pub data_type: &'a str,
-    /// When it happened.
-    pub timestamp: Timestamp,
-    pub data: &'a RawValue,
-}
 
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 pub struct StreamQuery {
