@@ -2,7 +2,7 @@
 
 mod registration;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
@@ -18,7 +18,8 @@ use clap::Args as ClapArgs;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use lru::LruCache;
 use outbound::signature::{self, is_signed};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::http::{Limits, serve_router};
@@ -154,6 +155,12 @@ async fn serve(args: &Args, listener: TcpListener, secret: Option<String>, shutd
     serve_router(listener, router, Limits::default(), shutdown).await;
 }
 
+/// The response to a call of a workflow. A repeated call gets the same id.
+#[derive(Serialize)]
+struct Receipt {
+    id: usize,
+}
+
 async fn take(
     State(receiver): State<Arc<Receiver>>,
     method: Method,
@@ -204,7 +211,7 @@ async fn take(
         return Body::from_stream(broken).into_response();
     }
     if receiver.secret.is_none() && status.is_success() {
-        return (status, axum::Json(json!({ "id": arrivals.number }))).into_response();
+        return (status, axum::Json(Receipt { id: arrivals.number })).into_response();
     }
     status.into_response()
 }
@@ -239,13 +246,20 @@ fn line(what: &str, arrivals: u32, status: StatusCode, is_lost: bool) -> String 
     format!("{what}{again}, {answer}\n")
 }
 
-async fn ledger(State(receiver): State<Arc<Receiver>>) -> axum::Json<Value> {
-    let arrivals = receiver.arrivals.lock().unwrap_or_else(PoisonError::into_inner);
-    let by_id: serde_json::Map<String, Value> = arrivals
-        .iter()
-        .map(|(id, known)| (id.clone(), json!(known.count)))
-        .collect();
-    axum::Json(json!({ "messages": by_id.len(), "arrivals": by_id }))
+/// The response of `GET /ledger`.
+#[derive(Serialize)]
+struct Ledger {
+    /// How often each id has arrived.
+    arrivals: BTreeMap<String, u32>,
+    messages: usize,
+}
+
+async fn ledger(State(receiver): State<Arc<Receiver>>) -> axum::Json<Ledger> {
+    let known = receiver.arrivals.lock().unwrap_or_else(PoisonError::into_inner);
+    axum::Json(Ledger {
+        arrivals: known.iter().map(|(id, known)| (id.clone(), known.count)).collect(),
+        messages: known.len(),
+    })
 }
 
 #[cfg(test)]
