@@ -22,8 +22,13 @@ pub(crate) fn routes() -> Table {
     let api = workflow_routes()
         .merge(definition_routes())
         .merge(service_routes())
-        .merge(unprefixed_routes())
-        .nest("/workflows", unprefixed_routes().id_suffix("ThroughLb"))
+        .merge(unprefixed_routes(
+            "Served only on the service's own port. Through lb, use the same path below `/api/v1/workflows`.",
+        ))
+        .nest(
+            "/workflows",
+            unprefixed_routes("Served through lb and on the service's own port.").id_suffix("ThroughLb"),
+        )
         .group(SERVICE_TAG, [through_lb]);
     Routes::new()
         .group(
@@ -131,7 +136,7 @@ fn service_routes() -> Table {
 }
 
 /// lb routes only a few prefixes to this service, so these routes are served below `/workflows` too.
-fn unprefixed_routes() -> Table {
+fn unprefixed_routes(served: &str) -> Table {
     let workflows = [
         get("/metrics/performance", View, statistics::performance).doc(
             "getPerformance",
@@ -143,7 +148,9 @@ fn unprefixed_routes() -> Table {
         .doc("addWebhook", "Subscribe a URL to notifications about workflows")
         .response::<DestinationWithSecret>(201, "The distributor's response, with the signing secret")
         .errors(&[409]);
-    Routes::new().group("workflows", workflows).group("services", [webhook])
+    Routes::new()
+        .group("workflows", workflows.map(|route| route.description(served)))
+        .group("services", [webhook.description(served)])
 }
 
 #[cfg(test)]

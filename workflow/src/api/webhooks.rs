@@ -64,6 +64,7 @@ pub(super) async fn register(
         Err(AttemptResult::Unavailable { error, .. }) => {
             Err(ApiError::unavailable(format!("the distributor: {error}")).retry_after_sec(1))
         }
+        Err(AttemptResult::Rejected(error)) => Err(ApiError::internal(format!("the distributor: {error}"))),
         Err(other) => Err(ApiError::internal(format!("the distributor: {other:?}"))),
     }
 }

@@ -13,7 +13,7 @@ use crate::model::external::end_event_name;
 
 /// Workflows deleted in one transaction, so that others do not wait long.
 pub(crate) const BATCH: usize = 500;
-/// A document that nothing refers to is kept for this long, because a queued start may need it.
+/// A document that nothing refers to is kept for this long, because a concurrent start may have just stored or reused it.
 const DOCUMENT_LIFETIME: Duration = Duration::from_hours(24);
 /// The condition for the parameters of a [`Selection`].
 const SELECTED: &str = "ended_at < $2 AND owner = $1 AND status IN ($3, $4, $5)";

@@ -31,12 +31,12 @@ pub fn field_names<T: DeserializeOwned>() -> &'static [&'static str] {
     api_common::field_names::<T>().unwrap_or_default()
 }
 
-/// A workflow document; docs/workflows.md explains it. It may also stand inside `{"workflow": …}`.
+/// A workflow document; docs/workflows.md explains it. Besides this form, the server accepts the document inside
+/// `{"workflow": …}`, and `name` in place of `id`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[schemars(rename = "Definition")]
 #[schemars(extend("examples" = [{"id": "hello", "steps": [{"id": "look", "service": "gateway", "action": "GET stats"}]}]))]
 pub struct Document {
-    /// May also be called `name`.
     #[schemars(required, length(max = NAME_MAX), pattern(NAME_PATTERN), example = &"two-legs")]
     pub id: Option<DefinitionId>,
     #[schemars(skip)]

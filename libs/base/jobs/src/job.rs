@@ -30,7 +30,7 @@ impl Time for i64 {
     }
 }
 
-/// The state of a stored job. Conditions in SQL spell it out, because partial indexes are not used for parameters.
+/// The state of a stored job. SQL that needs a partial index spells it out, because such an index is not used for parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {

@@ -1,4 +1,5 @@
-//! Keeps the released paths of items that live in `api-common`, `error`, `db-service` and `service`. Depend on those instead.
+//! Keeps the released paths of items that live in `api-common`, `error`, `db` and `service`, and the released `Refusal` and
+//! `Store`. Depend on those crates and on `db-service` instead.
 
 pub mod checks;
 mod refusal;

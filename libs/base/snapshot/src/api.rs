@@ -124,8 +124,11 @@ fn backup_routes(service: Service) -> Routes<Snapshots> {
             .content(200, "text/plain", "Line breaks. Closing the connection ends the hold"),
         post(&path("/snapshot"), Right::Admin, snapshot)
             .doc("takeSnapshot", "Read all rows as of one moment")
-            .content(200, "text/plain", "Each line is a `BackupLine`")
-            .component::<Line>(),
+            .content(
+                200,
+                "text/plain",
+                "Lines of JSON: one `head`, any number of `page`, and `end` or `failed`",
+            ),
     ];
     Routes::new().group(TAG.0, routes)
 }

@@ -89,9 +89,8 @@ pub struct HoldRequest {
 }
 
 /// A line of a snapshot: one head, any number of pages, and an end or a failure.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[schemars(rename = "BackupLine")]
 pub enum Line {
     /// Sent once the moment of the snapshot is fixed.
     Head(Head),
@@ -110,8 +109,7 @@ pub enum Line {
 }
 
 /// What is known of a snapshot before its rows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(inline)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     /// The version of the tables: the number of migrations.
     pub version: usize,

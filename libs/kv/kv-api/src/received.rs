@@ -185,6 +185,10 @@ fn forbid_foreign_fields(schema: &mut Schema) {
         variant.insert("propertyNames".to_owned(), json!({"not": {"enum": foreign}}));
         // Those of the single request lack `op`.
         variant.remove("examples");
+        // `InBatch` and `CasRequest` both have `key`, and JSON Schema forbids a name to be required twice.
+        if let Some(serde_json::Value::Array(required)) = variant.get_mut("required") {
+            required.dedup();
+        }
     }
 }
 
