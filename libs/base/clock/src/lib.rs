@@ -1,7 +1,7 @@
 //! The wall clock and its timestamps.
 //!
-//! Code whose behaviour depends on the time takes a [`Clock`], so that tests can pass their own. Code that only labels
-//! something with the time calls [`since_epoch`].
+//! Code whose behaviour depends on the time takes a [`Clock`], so that tests can pass their own. [`since_epoch`] is the
+//! system's time, which tests cannot change.
 
 pub mod millis;
 mod timestamp;

@@ -62,7 +62,8 @@ pub fn bearer(key: &str) -> Result<HeaderValue, InvalidHeaderValue> {
 /// The limits of a client.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// Longest time to make a connection. A TLS handshake may take as long again.
+    /// Longest time to make a connection. A TLS handshake may take as long again. With an address policy, only `timeout` limits
+    /// the handshake and the DNS lookup.
     pub connect_timeout: Duration,
     /// Longest time from the start of a request to the end of its answer.
     pub timeout: Duration,
