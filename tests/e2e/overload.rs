@@ -287,7 +287,7 @@ async fn call(what: &'static str, request: RequestBuilder) -> CallResult {
     }
 }
 
-/// Normal calls are answered quickly at the first attempt, and all queues are empty.
+/// Normal calls are answered quickly at the first attempt, and all queues become empty.
 async fn is_well(kv: &KvCluster) {
     for n in 0..10 {
         let key = format!("well:{n}");
@@ -298,11 +298,17 @@ async fn is_well(kv: &KvCluster) {
         let took = begun.elapsed();
         assert!(took <= WELL_AGAIN_WITHIN, "a put and a get took {took:?}");
     }
-    let cluster = cluster(kv).await;
-    for node in cluster["nodes"].as_array().expect("nodes") {
-        let is_left = node["up"] == true && node["queued"] != 0;
-        assert!(!is_left, "messages wait for a node that is well: {node}");
-    }
+    // Repairs and handovers use the same queues, so a single look may find their messages.
+    wait_until(
+        WELL_AGAIN_WITHIN,
+        "no message waits for a node that is up",
+        async || {
+            let cluster = cluster(kv).await;
+            let nodes = cluster["nodes"].as_array().expect("nodes");
+            nodes.iter().all(|node| node["up"] != true || node["queued"] == 0)
+        },
+    )
+    .await;
 }
 
 async fn cluster(kv: &KvCluster) -> Value {
