@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use db::{Database, DbError, Transaction};
 use serde::Serialize;
-use service::http::{ApiError, detached};
+use service::http::ApiError;
 use tokio::sync::Notify;
 
 use crate::Refusal;
@@ -25,15 +25,10 @@ impl Store {
     /// The [`Refusal`] of `work`, or a database error.
     pub async fn write<T: Send + 'static>(
         &self,
-        work: impl FnMut(&mut dyn Transaction) -> Result<T, Refusal> + Send + 'static,
+        mut work: impl FnMut(&mut dyn Transaction) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, ApiError> {
-        let (db, wake) = (self.db.clone(), Arc::clone(&self.wake));
-        detached(async move {
-            let written = db.write(work).await?;
-            wake.notify_one();
-            Ok(written)
-        })
-        .await
+        let Self { db, wake } = self.clone();
+        db_service::Store { db, wake }.write(move |tx| Ok(work(tx)?)).await
     }
 
     /// Reads the database.
