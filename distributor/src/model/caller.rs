@@ -1,4 +1,4 @@
-//! Who sends a request, and whom its rows belong to.
+//! The sender of a request, and the owner of the rows that it creates.
 //!
 //! A tenant has customers and staff. Customers see and receive order events and what customers made. Staff see everything
 //! of their tenant. A row without a creator is visible to all, and receives what a row of the staff would.

@@ -125,7 +125,7 @@ pub(crate) struct Step {
     pub(crate) reference: Option<String>,
 }
 
-/// Whom an event is for. Streams store it, so the keys stay in alphabetical order.
+/// The recipients of an event. Streams store it, so the keys stay in alphabetical order.
 #[derive(Debug, Serialize)]
 pub(crate) struct EventRouting<'a> {
     pub(crate) delivery_channels: &'a [Channel],

@@ -41,7 +41,7 @@ pub(crate) struct Generator {
     permits: Arc<Semaphore>,
 }
 
-/// Clients are told the same, whichever source has failed.
+/// The message for clients is the same for a failure of the KV and of the database.
 fn unavailable(cause: impl Into<Cause>) -> Error {
     let cause = cause.into();
     Error::from(DbError::Unavailable(cause.to_string())).with_cause(cause)

@@ -10,7 +10,7 @@ use super::writer::Writer;
 /// single rows, and larger groups gain little. The limit leaves room for slow disks. A single job may exceed it.
 pub(crate) const MAX_BATCH_REQUESTS: usize = 256;
 
-/// Runs until it is told to stop, or until every sender is gone.
+/// Runs until it receives [`Job::Stop`], or until all senders are dropped.
 pub(crate) fn run(writer: Writer, mut jobs: mpsc::Receiver<Job>) {
     let mut files = Files::Open(Box::new(writer));
     let mut batch = Vec::new();

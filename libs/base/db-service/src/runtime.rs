@@ -68,7 +68,7 @@ impl Settings<'_> {
     }
 }
 
-/// A service whose database is open. It runs nothing until it is told to, so dropping it after an error frees the database.
+/// A service whose database is open. [`Self::start`] spawns no task, so dropping it after an error frees the database.
 #[derive(Debug)]
 pub struct Runtime {
     /// The database.
