@@ -380,7 +380,7 @@ impl Front {
 
     fn members(&self, preference: &Preference) -> Members {
         Members {
-            homes: preference.homes,
+            lists: register::Lists::one(preference.homes, preference.nodes.len()),
             names: preference.names.clone(),
             suspected: preference
                 .nodes

@@ -226,7 +226,7 @@ impl Running {
 
 pub(crate) fn members() -> Members {
     Members {
-        homes: HOMES,
+        lists: register::Lists::one(HOMES, NODES),
         names: (0..NODES).map(|rank| format!("n{rank}").into()).collect(),
         suspected: vec![false; NODES],
     }

@@ -133,7 +133,7 @@ impl World<'_> {
             suspected.push(self.chance(often));
         }
         Members {
-            homes: usize::from(self.kind.homes),
+            lists: register::Lists::one(usize::from(self.kind.homes), usize::from(self.kind.list)),
             names: self.placements[key].names.clone(),
             suspected,
         }

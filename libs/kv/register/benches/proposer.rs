@@ -43,7 +43,7 @@ impl Cluster {
                 .collect(),
             value: Arc::from(format!("\"{}\"", "x".repeat(VALUE_BYTES - 2))),
             members: Members {
-                homes: HOMES,
+                lists: register::Lists::one(HOMES, NODES),
                 names: (0..NODES)
                     .map(|node| Arc::from(format!("http://kvstore_{node}:9000")))
                     .collect(),

@@ -5,6 +5,7 @@
 //!
 //! - [`ballot`]: hybrid logical clock readings that are LWW timestamp and Paxos ballot in one.
 //! - [`state`]: what a key holds, and what an acceptor keeps of it.
+//! - [`lists`]: the nodes of a key, and which of them are a quorum.
 //! - [`message`]: what coordinator and acceptor say to each other.
 //! - [`acceptor`]: the node's side, a pure decision per request.
 //! - [`proposer`]: the coordinator's side, one small state machine per operation.
@@ -25,6 +26,7 @@ pub mod change;
 pub mod collect;
 pub mod handover;
 pub mod hashing;
+pub mod lists;
 pub mod maintenance;
 pub mod membership;
 pub mod message;
@@ -36,6 +38,7 @@ pub mod teeth;
 pub mod words;
 
 pub use ballot::{Ballot, HlcTime};
+pub use lists::Lists;
 pub use membership::{Epoch, Standing};
 pub use message::{Envelope, EnvelopeReply, Reply, Request};
 pub use state::{Key, Lineage, Record, RequestId, State};

@@ -29,8 +29,8 @@ use std::sync::Arc;
 
 use crate::ballot::{Ballot, Clock, HlcTime};
 use crate::change::Answer;
+use crate::lists::Lists;
 use crate::message::{Reply, Request};
-use crate::teeth::{Tooth, bites};
 
 use memory::{Memory, MemoryLimits};
 use random::SplitMix64;
@@ -119,11 +119,11 @@ impl Coordinator {
     }
 }
 
-/// The preference list of one key.
+/// The nodes of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Members {
-    /// The first so many are homes, the rest spares.
-    pub homes: usize,
+    /// Which ranks are homes and spares, and which sets of them are a quorum.
+    pub lists: Lists,
     /// Names (backend URLs) in order of preference; the index is the *rank*.
     pub names: Vec<Arc<str>>,
     /// Which of them are believed not to answer: with a home among them the spares are asked at once.
@@ -131,10 +131,10 @@ pub struct Members {
 }
 
 impl Members {
-    /// A majority of the list.
-    #[must_use]
-    pub fn quorum(&self) -> usize {
-        self.names.len() / 2 + usize::from(!bites(Tooth::SmallQuorum))
+    /// The first home that is believed not to answer.
+    fn suspected_home(&self) -> Option<usize> {
+        let mut homes = self.suspected.iter().take(self.lists.homes());
+        homes.position(|suspected| *suspected)
     }
 }
 

@@ -71,6 +71,8 @@ pub enum Tooth {
     SilenceIsNever,
     /// A value is reported as expired without a tombstone having been committed.
     ExpiryByOwnClock,
+    /// While two lists vote, a majority of the old one is enough.
+    OldQuorumWhileJoint,
 }
 
 impl Tooth {

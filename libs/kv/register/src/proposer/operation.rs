@@ -209,8 +209,8 @@ impl Operation {
             Command::Put { fence: None, .. } => !retry.is_clients(),
             _ => false,
         };
-        let nodes = members.names.len();
-        let suspected = members.suspected.iter().take(members.homes).any(|suspected| *suspected);
+        let nodes = members.lists.voters();
+        let suspected = members.suspected_home().is_some();
         Self {
             key,
             command,

@@ -139,13 +139,28 @@ impl Round {
         self.slots.iter().filter(|slot| wanted(slot)).count()
     }
 
-    pub(super) fn acks(&self) -> usize {
-        self.count(|slot| matches!(slot, Slot::Acked { .. }))
+    fn ranks(&self, wanted: impl Fn(&Slot) -> bool + Clone) -> impl Iterator<Item = usize> + Clone {
+        (0..self.slots.len()).filter(move |rank| wanted(&self.slots[*rank]))
+    }
+
+    /// Nodes that said what they hold.
+    pub(super) fn heard(&self) -> impl Iterator<Item = usize> + Clone {
+        self.ranks(|slot| matches!(slot, Slot::Held(_)))
+    }
+
+    /// Nodes that took it.
+    pub(super) fn acked(&self) -> impl Iterator<Item = usize> + Clone {
+        self.ranks(|slot| matches!(slot, Slot::Acked { .. }))
+    }
+
+    /// Nodes that took it, or may still say so.
+    pub(super) fn acked_or_waiting(&self) -> impl Iterator<Item = usize> + Clone {
+        self.ranks(|slot| matches!(slot, Slot::Acked { .. } | Slot::Waiting))
     }
 
     /// Nodes that took it and granted the reservation.
-    pub(super) fn reserved(&self) -> usize {
-        self.count(|slot| *slot == Slot::Acked { reserved: true })
+    pub(super) fn reserved(&self) -> impl Iterator<Item = usize> + Clone {
+        self.ranks(|slot| *slot == Slot::Acked { reserved: true })
     }
 
     pub(super) fn refusals(&self) -> usize {

@@ -90,7 +90,7 @@ impl Cluster {
 
     fn members() -> Members {
         Members {
-            homes: HOMES,
+            lists: crate::Lists::one(HOMES, NODES),
             names: (0..NODES).map(|i| Arc::from(format!("n{i}"))).collect(),
             suspected: vec![false; NODES],
         }

@@ -1,19 +1,34 @@
 //! How an operation ends, and what is known by then.
 
+use super::super::evidence::Evidence;
 use super::super::{Action, Consistency, Outcome};
 use super::{Context, Next, Operation, Phase, Purpose};
 use crate::change::{Answer, Command};
 
 impl Operation {
-    pub(super) fn needed(&self) -> usize {
+    /// Whether the answers of these ranks are enough for this consistency.
+    pub(super) fn is_enough(&self, consistency: Consistency, mut ranks: impl Iterator<Item = usize> + Clone) -> bool {
+        match consistency {
+            Consistency::Quorum => self.members.lists.is_quorum(ranks),
+            Consistency::One => ranks.next().is_some(),
+        }
+    }
+
+    /// Whether a quorum holds the newest state.
+    pub(super) fn is_chosen(&self, evidence: &Evidence) -> bool {
+        self.members.lists.is_quorum(evidence.holders.iter().copied())
+    }
+
+    /// How many answers are needed at least, for error messages.
+    fn needed(&self) -> usize {
         match self.consistency {
-            Consistency::Quorum => self.members.quorum(),
+            Consistency::Quorum => self.members.lists.fewest_for_quorum(),
             Consistency::One => 1,
         }
     }
 
     pub(super) fn has_unasked_spares(&self) -> bool {
-        (self.members.homes..self.members.names.len()).any(|rank| self.round.is_unasked(rank))
+        (self.members.lists.homes()..self.members.lists.voters()).any(|rank| self.round.is_unasked(rank))
     }
 
     pub(super) fn answered(&mut self, cx: &mut Context<'_>, answer: Answer, copies: usize) {
@@ -37,14 +52,14 @@ impl Operation {
         Outcome::Unavailable {
             answered: self.round.answered(),
             needed: self.needed(),
-            of: self.members.names.len(),
+            of: self.members.lists.voters(),
             silent: self.round.silent(),
             reason,
         }
     }
 
     fn not_settled(&self, reason: &str) -> Outcome {
-        let (answered, of, needed) = (self.round.answered(), self.members.names.len(), self.needed());
+        let (answered, of, needed) = (self.round.answered(), self.members.lists.voters(), self.needed());
         let reason = format!("{answered} of {of} replicas answered, {needed} are needed: {reason}");
         Outcome::Unknown { reason }
     }

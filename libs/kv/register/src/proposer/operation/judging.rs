@@ -23,7 +23,7 @@ enum EarlierAttempt {
 impl Operation {
     pub(super) fn advance(&mut self, cx: &mut Context<'_>) {
         // A home that certainly does not answer: no need to wait for the timer.
-        if self.round.home_failed(self.members.homes) {
+        if self.round.home_failed(self.members.lists.homes()) {
             self.spares_at_once = true;
             self.ask_spares(cx);
         }
@@ -45,11 +45,11 @@ impl Operation {
     }
 
     /// Weighs the round's answers once there are enough; `None` while there are not, or when they ended the operation.
-    pub(super) fn evidence(&mut self, cx: &mut Context<'_>, needed: usize) -> Option<Evidence> {
-        if self.round.held().count() < needed {
+    pub(super) fn evidence(&mut self, cx: &mut Context<'_>, consistency: Consistency) -> Option<Evidence> {
+        if !self.is_enough(consistency, self.round.heard()) {
             return None;
         }
-        match Evidence::weigh(self.round.held(), self.members.homes) {
+        match Evidence::weigh(self.round.held(), self.members.lists.homes()) {
             Ok(evidence) => Some(evidence),
             Err(ballot) => {
                 self.end(cx, Outcome::Corrupt { ballot });
@@ -66,8 +66,7 @@ impl Operation {
             }
             return;
         }
-        let needed = self.needed();
-        let Some(evidence) = self.evidence(cx, needed) else {
+        let Some(evidence) = self.evidence(cx, self.consistency) else {
             if matches!(self.phase, Phase::Read) && self.round.waiting() == 0 {
                 self.pause(cx, Next::Begin);
             }
@@ -88,7 +87,7 @@ impl Operation {
         let copies = evidence.holders.len();
         if self.consistency == Consistency::One {
             // A spare holds nothing of most keys: its empty answer counts only when no home can still answer.
-            let home_heard = self.round.held().any(|(rank, _)| rank < self.members.homes);
+            let home_heard = self.round.held().any(|(rank, _)| rank < self.members.lists.homes());
             if evidence.newest.is_zero() && !home_heard && self.round.waiting() > 0 {
                 return;
             }
@@ -103,13 +102,17 @@ impl Operation {
         if evidence.newest.is_zero() {
             return self.answered(cx, answer, copies);
         }
+        let is_chosen = self.is_chosen(&evidence);
         let Some(state) = evidence.state else {
             return self.begin_change(cx);
         };
-        if copies >= needed || bites(Tooth::NoWriteBack) {
+        if is_chosen || bites(Tooth::NoWriteBack) {
             // A quorum holds it, so it is chosen, and a lagging home may simply be given it.
             if self.read_repair {
-                let behind = evidence.behind.into_iter().filter(|rank| *rank < self.members.homes);
+                let behind = evidence
+                    .behind
+                    .into_iter()
+                    .filter(|rank| *rank < self.members.lists.homes());
                 let request = Request::Install {
                     ballot: evidence.newest,
                     state,
@@ -130,15 +133,14 @@ impl Operation {
     /// Refuses the command on the state that a quorum holds. Where that does not refuse it, or is not certain, the command goes the
     /// ordinary way.
     fn judge_look(&mut self, cx: &mut Context<'_>) {
-        let needed = self.members.quorum();
-        let Some(evidence) = self.evidence(cx, needed) else {
+        let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
             if matches!(self.phase, Phase::Look { .. }) && self.round.waiting() == 0 {
                 self.pause(cx, Next::Change);
             }
             return;
         };
         let copies = evidence.holders.len();
-        let certain = evidence.doubt.is_empty() && copies >= needed && !evidence.forgets_a_fence();
+        let certain = evidence.doubt.is_empty() && self.is_chosen(&evidence) && !evidence.forgets_a_fence();
         let found = evidence.state.filter(|_| certain).and_then(|state| {
             let refusal = change::timeless_refusal(&self.command, &state, self.request())?;
             Some((state, refusal))
@@ -167,15 +169,15 @@ impl Operation {
             hint_for: None,
         };
         // Where a home did not answer the read, the spare that did takes the write-back too.
-        let spares = self.spares_at_once || self.round.held().any(|(rank, _)| rank >= self.members.homes);
-        self.round = Round::new(self.round.number + 1, request, self.members.names.len());
+        let spares = self.spares_at_once || self.round.held().any(|(rank, _)| rank >= self.members.lists.homes());
+        self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
         // Nodes that hold it already count, and are not asked.
         for rank in holders {
             self.round.holds_already(*rank);
         }
         self.phase = Phase::WriteBack { answer };
-        for rank in 0..self.members.names.len() {
-            if self.round.is_unasked(rank) && (rank < self.members.homes || spares) {
+        for rank in 0..self.members.lists.voters() {
+            if self.round.is_unasked(rank) && (rank < self.members.lists.homes() || spares) {
                 self.ask(cx, rank);
             }
         }
@@ -190,9 +192,8 @@ impl Operation {
         let Phase::WriteBack { answer } = &self.phase else {
             return;
         };
-        let copies = self.round.acks();
-        if copies >= self.members.quorum() {
-            let answer = answer.clone();
+        if self.members.lists.is_quorum(self.round.acked()) {
+            let (answer, copies) = (answer.clone(), self.round.acked().count());
             self.answered(cx, answer, copies);
         } else if self.round.waiting() == 0 || self.round.late && self.round.refusals() > 0 {
             // A promise stands in the way, or a node is silent: commit it at a ballot of our own.
@@ -206,8 +207,7 @@ impl Operation {
             // Another coordinator used a higher ballot: pause for a moment, then go above it.
             return self.pause(cx, Next::Change);
         }
-        let needed = self.members.quorum();
-        let Some(evidence) = self.evidence(cx, needed) else {
+        let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
             if matches!(self.phase, Phase::Prepare { .. }) && self.round.waiting() == 0 {
                 self.pause(cx, Next::Change);
             }
@@ -221,7 +221,7 @@ impl Operation {
             return self.begin_change(cx);
         }
         let copies = evidence.holders.len();
-        let agreed = !doubtful && copies >= needed && !evidence.forgets_a_fence();
+        let agreed = !doubtful && self.is_chosen(&evidence) && !evidence.forgets_a_fence();
         let state = evidence.with_fence();
         let earlier = self.earlier_attempt(state.as_ref(), evidence.floor);
         let Applied { next, answer } = match (&earlier, &state) {

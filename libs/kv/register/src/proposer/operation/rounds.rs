@@ -81,7 +81,7 @@ impl Operation {
                 true
             }
             _ if bites(Tooth::RefusalFromMemory) => {
-                self.answered(cx, answer, self.members.quorum());
+                self.answered(cx, answer, self.members.lists.fewest_for_quorum());
                 true
             }
             // A read is enough to refuse it. A prepare would void the reservation for the next change.
@@ -149,8 +149,14 @@ impl Operation {
     ) {
         // A spare that has just promised in place of a home takes the accept in its place too. Otherwise no spare is given a copy.
         let spares = if basis == Basis::Promises {
-            let homes_heard = self.round.held().filter(|(rank, _)| *rank < self.members.homes).count();
-            homes_heard < self.members.homes
+            let lists = &self.members.lists;
+            let homes_heard = self.round.heard().filter(|rank| *rank < lists.homes());
+            if lists.is_joint() {
+                // Some of the homes of two lists may be a quorum already, and the others only late.
+                !lists.is_quorum(homes_heard)
+            } else {
+                homes_heard.count() < lists.homes()
+            }
         } else {
             self.spares_at_once
         };
@@ -183,7 +189,7 @@ impl Operation {
             reserve: Some(reserved),
             ..
         } = &self.round.request
-            && (self.round.reserved() >= self.members.quorum() || bites(Tooth::ReservationNotGranted))
+            && (self.members.lists.is_quorum(self.round.reserved()) || bites(Tooth::ReservationNotGranted))
         {
             let remembered = Remembered {
                 state: state.clone(),
@@ -194,9 +200,9 @@ impl Operation {
     }
 
     fn start_round(&mut self, cx: &mut Context<'_>, phase: Phase, request: Request, spares: bool) {
-        self.round = Round::new(self.round.number + 1, request, self.members.names.len());
+        self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
         self.phase = phase;
-        for rank in 0..self.members.homes {
+        for rank in 0..self.members.lists.homes() {
             self.ask(cx, rank);
         }
         if spares {
@@ -210,7 +216,7 @@ impl Operation {
     }
 
     pub(super) fn ask_spares(&mut self, cx: &mut Context<'_>) {
-        for rank in self.members.homes..self.members.names.len() {
+        for rank in self.members.lists.homes()..self.members.lists.voters() {
             if self.round.is_unasked(rank) {
                 self.ask(cx, rank);
             }
@@ -219,11 +225,11 @@ impl Operation {
 
     pub(super) fn ask(&mut self, cx: &mut Context<'_>, rank: usize) {
         let mut request = self.round.request.clone();
-        if matches!(self.phase, Phase::Read) && (self.tellers()..self.members.homes).contains(&rank) {
+        if matches!(self.phase, Phase::Read) && (self.tellers()..self.members.lists.homes()).contains(&rank) {
             request = Request::ReadDigest;
         }
         if let Request::Accept { hint_for, .. } = &mut request
-            && rank >= self.members.homes
+            && rank >= self.members.lists.homes()
         {
             let home = self.hinted_home();
             *hint_for = Some(self.members.names[home].clone());
@@ -243,24 +249,21 @@ impl Operation {
     /// How many homes a read asks for their states. The others tell a digest, for which they need neither read nor send the state. Enough
     /// homes send their states that every quorum of homes includes one, so a read never depends on one particular node.
     pub(super) fn tellers(&self) -> usize {
-        let homes = self.members.homes;
-        let all_tell = self.request().0.is_multiple_of(READS_IN_FULL);
+        let homes = self.members.lists.homes();
+        let all_tell = self.request().0.is_multiple_of(READS_IN_FULL) || self.members.lists.is_joint();
         if all_tell || self.spares_at_once || self.consistency == Consistency::One {
             homes
         } else {
-            (homes + 1).saturating_sub(self.members.quorum()).clamp(1, homes)
+            (homes + 1)
+                .saturating_sub(self.members.lists.fewest_for_quorum())
+                .clamp(1, homes)
         }
     }
 
     /// The home that a spare stands in for: one suspected to be away, else the first that has not answered.
     fn hinted_home(&self) -> usize {
-        let suspected = self
-            .members
-            .suspected
-            .iter()
-            .take(self.members.homes)
-            .position(|suspected| *suspected);
-        suspected.unwrap_or_else(|| self.round.missing_home(self.members.homes))
+        let suspected = self.members.suspected_home();
+        suspected.unwrap_or_else(|| self.round.missing_home(self.members.lists.homes()))
     }
 
     /// Begins `next` after a random pause, a longer one when the coordinator that was in the way is preferred for this key.

@@ -15,15 +15,16 @@ impl Operation {
             return;
         };
         let (ballot, purpose, basis) = (*ballot, purpose.clone(), *basis);
-        let acks = self.round.acks();
+        let acks = self.round.acked().count();
         let needed = match purpose {
             // The lost change is ruled out only once a majority has accepted a higher ballot.
-            Purpose::Bury { .. } => self.members.quorum(),
-            _ => self.needed(),
+            Purpose::Bury { .. } => Consistency::Quorum,
+            _ => self.consistency,
         };
-        if acks >= needed {
+        if self.is_enough(needed, self.round.acked()) {
+            let is_chosen = self.members.lists.is_quorum(self.round.acked());
             // A state is chosen only with a quorum. After a `Bury` the operation starts over, so its answer does not rest on that state.
-            if acks >= self.members.quorum() && !matches!(purpose, Purpose::Bury { .. }) {
+            if is_chosen && !matches!(purpose, Purpose::Bury { .. }) {
                 self.settled = Settled::Accepted;
             }
             return match purpose {
@@ -45,7 +46,7 @@ impl Operation {
         }
         // Wait for more answers only while the acks can still suffice, or while all nodes may refuse the change: then it certainly was not
         // made, and there is nothing to learn.
-        let hopeless = acks + self.round.waiting() < needed;
+        let hopeless = !self.is_enough(needed, self.round.acked_or_waiting());
         let all_may_refuse = matches!(purpose, Purpose::Change { .. }) && self.round.may_be_as_if_never_sent();
         // Nor wait for a silent node while another has refused: the next round does without it.
         let in_vain = self.round.late && self.round.refusals() > 0;
@@ -113,7 +114,7 @@ impl Operation {
         if self.round.refusals() > 0 {
             return self.pause(cx, Next::Learn(lost.clone()));
         }
-        let Some(evidence) = self.evidence(cx, self.members.quorum()) else {
+        let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
             if matches!(self.phase, Phase::Learn { .. }) && self.round.waiting() == 0 {
                 self.pause(cx, Next::Learn(lost.clone()));
             }
@@ -146,7 +147,7 @@ impl Operation {
             // write in between. So it was not chosen. Once the newest state is committed at a higher ballot, it never can be.
             Descent::NotPart => self.start_accept(cx, ballot, state, Purpose::Bury { lost }, Basis::Promises),
             Descent::Unknown if self.is_overwritten(&lost, &state.lineage) => {
-                if evidence.holders.len() >= self.members.quorum() {
+                if self.is_chosen(&evidence) {
                     // Chosen already.
                     self.answered(cx, lost.answer, evidence.holders.len());
                 } else {
