@@ -168,7 +168,9 @@ impl Pending {
 fn cost_of(key: &Key, request: &Request) -> usize {
     const FIXED_BYTES: usize = 192;
     let state = match request {
-        Request::Accept { state, .. } | Request::Install { state, .. } => state.value.as_ref().map_or(0, |v| v.len()),
+        Request::Accept { state, .. } | Request::Install { state, .. } | Request::Copy { state, .. } => {
+            state.value.as_ref().map_or(0, |v| v.len())
+        }
         Request::Read
         | Request::ReadDigest
         | Request::Prepare { .. }

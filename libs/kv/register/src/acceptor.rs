@@ -5,7 +5,8 @@
 //!
 //! Invariants it keeps, for every order, repetition and loss of requests:
 //! - `promised` and `accepted` of a record never fall, and the node's floor never falls.
-//! - Nothing at or below the promise (below, for an accept), the accepted ballot or the floor is ever taken again.
+//! - Nothing at or below the promise (below, for an accept), the accepted ballot or the floor is ever taken again. Only a state that is
+//!   known to be chosen passes a promise, and only while the [ring](crate::ring) changes does it pass the floor.
 //! - A ballot names one state: a second, different one is [`Reply::Corrupt`], never a choice.
 
 use crate::ballot::Ballot;
@@ -57,6 +58,7 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
         _ if record.is_some_and(|record| record.accepted > above) => decide(record, floor, request),
         // The others chose this state after the filling began, so it is valid. The node's older record is discarded, promise included.
         Request::Install { ballot, state } if *ballot > above => install(None, floor.max(above), *ballot, state),
+        Request::Copy { ballot, state } if *ballot > above => copy(None, floor.max(above), *ballot, state),
         _ => Decision::failed("this node's disk was lost, and this key has not been filled from the others yet"),
     }
 }
@@ -93,6 +95,7 @@ pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Deci
             decision
         }
         Request::Install { ballot, state } => install(record, floor, *ballot, state),
+        Request::Copy { ballot, state } => copy(record, floor, *ballot, state),
         Request::Forget { ballot } => forget(record, floor, *ballot),
         Request::Retire { ballot } => retire(record, floor, *ballot),
         Request::Collect { ballot } => collect(record, floor, *ballot),
@@ -235,6 +238,29 @@ fn install(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State
     }
 }
 
+fn copy(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State) -> Decision {
+    let record = record.cloned().unwrap_or_else(|| Record::empty(floor));
+    if ballot <= record.accepted {
+        let differs = ballot == record.accepted && record.state.as_ref() != Some(state);
+        return Decision::only(if differs {
+            Reply::Corrupt { ballot }
+        } else {
+            Reply::Installed
+        });
+    }
+    Decision {
+        reply: Reply::Installed,
+        change: Change::Put(Record {
+            accepted: ballot,
+            state: Some(state.clone()),
+            // The floor may stand for a promise that was dropped, and a record is judged without the floor.
+            promised: record.promised.max(record.floor),
+            floor: record.floor,
+            hint_for: None,
+        }),
+    }
+}
+
 fn forget(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let Some(record) = record.filter(|record| !record.accepted.is_zero() && record.accepted <= ballot) else {
         return Decision::only(Reply::Forgotten);
@@ -302,13 +328,13 @@ fn remove(record: &Record, floor: Ballot, keep_floor: bool) -> Decision {
 }
 
 impl Decision {
-    fn failed(reason: &str) -> Self {
+    pub(crate) fn failed(reason: &str) -> Self {
         Self::only(Reply::Failed {
             reason: reason.to_owned(),
         })
     }
 
-    fn only(reply: Reply) -> Self {
+    pub(crate) fn only(reply: Reply) -> Self {
         Self {
             reply,
             change: Change::Nothing,

@@ -188,9 +188,10 @@ impl Default for HashTree {
 }
 
 impl HashTree {
-    /// Notes that a key's accepted ballot was `before` and is `after`; zero for nothing accepted.
+    /// Notes that a key's accepted ballot was `before` and is `after`; zero for nothing accepted. The ring's own keys are left out: they
+    /// have other homes than their partition.
     pub fn change(&mut self, key: &Key, before: Ballot, after: Ballot) {
-        if before == after {
+        if before == after || key.is_ring() {
             return;
         }
         // Hash the key only once: a starting node calls this for each of its records.

@@ -12,6 +12,7 @@
 //! - [`maintenance`]: background jobs of coordinators. [`handover`] moves a spare's record to its homes, [`collect`] removes a tombstone
 //!   from all nodes, and [`refill`] restores one key on a node whose disk was lost.
 //! - [`membership`]: which nodes vote, and how a node rejoins after its disk was lost.
+//! - [`ring`]: how nodes join and leave while the keys are served.
 //! - [`hashing`]: where keys belong, and the hash tree that compares replicas.
 //! - [`scan`]: pages of scans.
 //! - [`teeth`]: deliberately wrong protocols, for the simulator only.
@@ -32,6 +33,7 @@ pub mod membership;
 pub mod message;
 pub mod proposer;
 pub mod refill;
+pub mod ring;
 pub mod scan;
 pub mod state;
 pub mod teeth;

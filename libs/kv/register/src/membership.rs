@@ -66,6 +66,18 @@ pub struct Peer {
     pub commit: u64,
 }
 
+impl Peer {
+    /// What is to be remembered of a node with this status.
+    pub(crate) fn of(name: Arc<str>, status: &NodeStatus) -> Self {
+        Self {
+            name,
+            generation: status.generation.max(1),
+            incarnation: status.incarnation,
+            commit: status.commit,
+        }
+    }
+}
+
 /// The status that a node stores durably about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeStatus {
@@ -277,7 +289,7 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
 }
 
 /// Merges `news` into `known`, keeping the newest entry for each name.
-fn remember(known: &[Peer], news: &[Peer]) -> Vec<Peer> {
+pub(crate) fn remember(known: &[Peer], news: &[Peer]) -> Vec<Peer> {
     let mut known = known.to_vec();
     for peer in news {
         match known.iter_mut().find(|old| old.name == peer.name) {
@@ -303,17 +315,6 @@ pub struct Seen {
     pub status: Option<NodeStatus>,
 }
 
-impl Seen {
-    fn peer(&self, status: &NodeStatus) -> Peer {
-        Peer {
-            name: Arc::clone(&self.name),
-            generation: status.generation.max(1),
-            incarnation: status.incarnation,
-            commit: status.commit,
-        }
-    }
-}
-
 /// What to send to which node (by its place in `nodes`), so that blank nodes are admitted, lost disks are noticed, and nodes remember each
 /// other. The caller plans and sends repeatedly until the plan is empty. Filling a node is a separate job.
 ///
@@ -324,7 +325,7 @@ pub fn plan(nodes: &[Seen], may_be_missing: usize, above: Ballot) -> Vec<(usize,
     let mut said = Vec::new();
     for (place, seen) in nodes.iter().enumerate() {
         let Some(status) = &seen.status else { continue };
-        let me = seen.peer(status);
+        let me = Peer::of(Arc::clone(&seen.name), status);
         let memories: Vec<&Peer> = others(nodes, place)
             .filter_map(|(_, other)| other.status.as_ref())
             .flat_map(|other| other.peers.iter().filter(|peer| peer.name == seen.name))

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ballot::{Ballot, HlcTime};
 use crate::membership::{Epoch, NodeRequest, NodeStatus, Standing};
+use crate::ring::{Adoption, AdoptionError, Document};
 use crate::state::{Key, State};
 
 /// One question to an acceptor about one key. Each is answered from one durable transaction.
@@ -63,6 +64,14 @@ pub enum Request {
     },
     /// Like `Read`, but asks only for a digest. Another node is asked for the full state.
     ReadDigest,
+    /// Like `Install`, but the floor does not stop it either: other keys may have raised that above any old key. Only while the ring
+    /// changes, to a home of either list, and under the document under which a quorum was seen to hold the state.
+    Copy {
+        /// The ballot it was chosen at.
+        ballot: Ballot,
+        /// The chosen state.
+        state: State,
+    },
 }
 
 impl Request {
@@ -79,6 +88,7 @@ impl Request {
             Self::Read | Self::ReadDigest => HlcTime::ZERO,
             Self::Prepare { ballot }
             | Self::Install { ballot, .. }
+            | Self::Copy { ballot, .. }
             | Self::Forget { ballot }
             | Self::Retire { ballot }
             | Self::Collect { ballot } => ballot.time,
@@ -99,7 +109,7 @@ pub enum Reply {
         /// The asked-for reservation stands.
         reserved: bool,
     },
-    /// To `Install`: the node holds this state or a newer one, or has ignored it because it is not above the floor.
+    /// To `Install` and `Copy`: the node holds this state or a newer one, or has ignored an `Install` that is not above the floor.
     Installed,
     /// To `Forget` and `Collect`: nothing at or below the ballot is held any more.
     Forgotten,
@@ -288,6 +298,39 @@ pub struct NodeEnvelopeReply {
     pub done: bool,
     /// The node after the request.
     pub status: NodeStatus,
+}
+
+/// Asks a node for its ring document, or tells it a newer one: `POST /internal/ring`. The only message that is taken under any ring. A node
+/// of a release without ring documents answers 404.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RingRequest {
+    /// The sender's clock.
+    pub clock: HlcTime,
+    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    pub sender: u64,
+    /// The sender's ring.
+    pub epoch: Epoch,
+    /// The document to take.
+    pub adoption: Option<Adoption>,
+}
+
+/// The answer to a [`RingRequest`], given from what is durable.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RingReply {
+    /// The node's clock.
+    pub clock: HlcTime,
+    /// Why it did not take the document.
+    pub rejected: Option<AdoptionError>,
+    /// The node after the request.
+    pub status: NodeStatus,
+    /// Its document, unless it has none or that is the sender's.
+    pub document: Option<Document>,
+    /// How many records it stores, those that it is about to drop included.
+    pub records: u64,
+    /// How many partitions are [stale](crate::ring::Place::stale).
+    pub stale_partitions: u32,
+    /// It has accepted a proposal for the next document. That may be chosen, though its proposer has told nobody.
+    pub has_proposal: bool,
 }
 
 /// Which hashes of a node's tree are asked for: `POST /internal/hashes`.

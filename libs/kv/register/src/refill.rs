@@ -4,8 +4,11 @@
 //! that state was chosen without the node. It is installed on the node if that is a home. Otherwise the key must be settled first, which
 //! the others can do alone, as they are a quorum. Any state chosen with the lost disk's vote is on at least one of them, and the new ballot
 //! supersedes whatever the lost disk had promised or accepted below the floor.
+//!
+//! While a ring is copying, this covers the keys of the node's future lists too: the lost disk may have voted for them while joint.
 
 use crate::ballot::Ballot;
+use crate::lists::Lists;
 use crate::maintenance::{Action, Ended, Exchange, Maintenance, end};
 use crate::message::{Reply, Request};
 use crate::proposer::Event;
@@ -26,8 +29,7 @@ enum Phase {
 #[derive(Debug, Clone)]
 pub struct Refill {
     above: Ballot,
-    homes: usize,
-    nodes: usize,
+    lists: Lists,
     /// Rank of the node that is being filled.
     target: usize,
     phase: Phase,
@@ -39,14 +41,19 @@ impl Refill {
     /// A key with a list of `nodes`, the first `homes` of which are homes; the node of rank `target` is being filled above `above`.
     #[must_use]
     pub fn new(above: Ballot, homes: usize, nodes: usize, target: usize) -> Self {
+        Self::in_lists(above, Lists::one(homes, nodes), target)
+    }
+
+    /// Like [`Self::new`], for the lists of a ring that is settled or copying.
+    #[must_use]
+    pub fn in_lists(above: Ballot, lists: Lists, target: usize) -> Self {
         Self {
             above,
-            homes,
-            nodes,
             target,
             phase: Phase::New,
             given: Ballot::ZERO,
-            exchange: Exchange::new(nodes),
+            exchange: Exchange::new(lists.nodes()),
+            lists,
         }
     }
 
@@ -62,24 +69,24 @@ impl Refill {
         if self.accepted(self.target).is_some_and(|accepted| accepted > self.above) {
             return end(Ended::Done(true));
         }
-        let others = || (0..self.nodes).filter(|rank| *rank != self.target);
-        let quorum = self.nodes / 2 + 1;
-        if others().filter(|rank| self.accepted(*rank).is_some()).count() < quorum.min(self.nodes - 1) {
+        let others = || (0..self.lists.voters()).filter(|rank| *rank != self.target);
+        let answered = others().filter(|rank| self.accepted(*rank).is_some());
+        if !self.lists.is_quorum(answered.clone()) && answered.count() < others().count() {
             return end(Ended::Done(false));
         }
         let newest = others()
             .filter_map(|rank| self.accepted(rank))
             .max()
             .unwrap_or_default();
-        let exact = others().filter(|rank| self.accepted(*rank) == Some(newest)).count();
+        let exact = others().filter(|rank| self.accepted(*rank) == Some(newest));
         if newest.is_zero() {
             // The others have dropped the key since it was listed. Anything that this node may have held of it is below every node's floor.
             return end(Ended::Done(true));
         }
-        if newest <= self.above || exact < quorum {
+        if newest <= self.above || !self.lists.is_quorum(exact) {
             return end(Ended::Settle);
         }
-        if self.target >= self.homes {
+        if !self.lists.is_any_home(self.target) {
             // At rest a spare holds nothing of the key.
             return end(Ended::Done(true));
         }
@@ -122,7 +129,9 @@ impl Maintenance for Refill {
         match self.phase {
             Phase::New => {
                 self.phase = Phase::Reading;
-                self.exchange.send(0..self.nodes, &Request::Read)
+                let (voters, target) = (self.lists.voters(), self.target);
+                let asked = (0..self.lists.nodes()).filter(|rank| *rank < voters || *rank == target);
+                self.exchange.send(asked, &Request::Read)
             }
             Phase::Reading => self.judge(),
             Phase::Giving => {

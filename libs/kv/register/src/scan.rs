@@ -13,7 +13,7 @@ use crate::hashing::PARTITIONS;
 use crate::membership::{Epoch, Standing};
 
 /// A set of partitions, one bit for each.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Partitions(Vec<u8>);
 
 impl Default for Partitions {
@@ -29,6 +29,24 @@ impl Partitions {
         if let Some(byte) = self.0.get_mut(partition / 8) {
             *byte |= 1 << (partition % 8);
         }
+    }
+
+    /// Adds every partition that is not in `other`.
+    pub fn insert_all_but(&mut self, other: &Self) {
+        for (byte, other) in self.0.iter_mut().zip(&other.0) {
+            *byte |= !other;
+        }
+    }
+
+    /// How many partitions are in the set.
+    #[must_use]
+    pub fn count(&self) -> u32 {
+        self.0.iter().map(|byte| byte.count_ones()).sum()
+    }
+
+    /// Whether it has a bit for every partition. One that was decoded may not.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.0.len() == PARTITIONS / 8
     }
 
     /// Whether it is in the set.

@@ -21,7 +21,7 @@ pub const LINEAGE_MAX: usize = 32;
 
 /// The name of a register: a user's key or a lock, in namespaces that cannot reach each other.
 ///
-/// Its text form, used on the wire and in the database, is one letter for the namespace and then the name: `d` data, `l` lock.
+/// Its text form, used on the wire and in the database, is one letter for the namespace and then the name: `d` data, `l` lock, `r` the ring's own.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(Arc<str>);
 
@@ -30,6 +30,9 @@ impl Key {
     pub const DATA: char = 'd';
     /// First letter of lock keys.
     pub const LOCK: char = 'l';
+
+    /// First letter of the ring's own keys.
+    pub const RING: char = 'r';
 
     /// The register of a user's key.
     #[must_use]
@@ -43,10 +46,17 @@ impl Key {
         Self(format!("{}{name}", Self::LOCK).into())
     }
 
+    /// A register of the ring itself. It belongs to one [document](crate::ring::Document), and to no partition.
+    #[must_use]
+    pub fn ring(name: &str) -> Self {
+        Self(format!("{}{name}", Self::RING).into())
+    }
+
     /// A key from its text form; `None` when the namespace is unknown.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
-        text.starts_with([Self::DATA, Self::LOCK]).then(|| Self(text.into()))
+        text.starts_with([Self::DATA, Self::LOCK, Self::RING])
+            .then(|| Self(text.into()))
     }
 
     /// The text form, namespace included.
@@ -65,6 +75,12 @@ impl Key {
     #[must_use]
     pub fn is_data(&self) -> bool {
         self.0.starts_with(Self::DATA)
+    }
+
+    /// True for a register of the ring itself.
+    #[must_use]
+    pub fn is_ring(&self) -> bool {
+        self.0.starts_with(Self::RING)
     }
 }
 

@@ -73,6 +73,24 @@ pub enum Tooth {
     ExpiryByOwnClock,
     /// While two lists vote, a majority of the old one is enough.
     OldQuorumWhileJoint,
+    /// A new ring has no bar: the promises of the old one are left behind.
+    PromisesLeftBehind,
+    /// A new ring does not take over the floors of the old one.
+    FloorLeftBehind,
+    /// A change is completed without comparing the keys while joint.
+    SettledWithoutLook,
+    /// Tombstones are collected while a ring is copying.
+    CollectedWhileCopying,
+    /// Spares forget while a ring is copying.
+    ForgottenWhileCopying,
+    /// Spares forget while two lists vote.
+    ForgottenWhileJoint,
+    /// A node keeps the records of partitions that were taken from it.
+    OldPartitionsKept,
+    /// A node that slept through a whole ring votes without being refilled.
+    SleeperVotes,
+    /// An operation that moves to a newer ring document starts over, though a node may have taken its change.
+    MovedWithoutLearning,
 }
 
 impl Tooth {

@@ -34,6 +34,7 @@ pub fn request(request: &Request, epoch_ms: u64, state: impl Fn(&State) -> Strin
             format!("accept {} = {}{blind}{reserve}", short(*ballot), state(to))
         }
         Request::Install { ballot, state: to } => format!("install {} = {}", short(*ballot), state(to)),
+        Request::Copy { ballot, state: to } => format!("copy {} = {}", short(*ballot), state(to)),
         Request::Forget { ballot } => format!("forget {}", short(*ballot)),
         Request::Retire { ballot } => format!("retire {}", short(*ballot)),
         Request::Collect { ballot } => format!("collect {}", short(*ballot)),

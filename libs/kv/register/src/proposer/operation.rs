@@ -1,10 +1,11 @@
 //! One operation, from start to outcome: what it knows, and the events it takes.
 //!
 //! - `rounds`: how rounds begin. `judging`: what the answers to reads and prepares prove.
-//! - `settling`: the answers to accepts, and what became of a lost change. `ending`: outcomes.
+//! - `settling`: the answers to accepts, and what became of a lost change. `moving`: a ring that changes. `ending`: outcomes.
 
 mod ending;
 mod judging;
+mod moving;
 mod rounds;
 mod settling;
 

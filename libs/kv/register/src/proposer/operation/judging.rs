@@ -194,6 +194,7 @@ impl Operation {
         };
         if self.members.lists.is_quorum(self.round.acked()) {
             let (answer, copies) = (answer.clone(), self.round.acked().count());
+            self.send_along(cx);
             self.answered(cx, answer, copies);
         } else if self.round.waiting() == 0 || self.round.late && self.round.refusals() > 0 {
             // A promise stands in the way, or a node is silent: commit it at a ballot of our own.

@@ -229,7 +229,7 @@ impl Operation {
             request = Request::ReadDigest;
         }
         if let Request::Accept { hint_for, .. } = &mut request
-            && rank >= self.members.lists.homes()
+            && !self.members.lists.is_any_home(rank)
         {
             let home = self.hinted_home();
             *hint_for = Some(self.members.names[home].clone());

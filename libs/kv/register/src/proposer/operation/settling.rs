@@ -23,6 +23,9 @@ impl Operation {
         };
         if self.is_enough(needed, self.round.acked()) {
             let is_chosen = self.members.lists.is_quorum(self.round.acked());
+            if is_chosen {
+                self.send_along(cx);
+            }
             // A state is chosen only with a quorum. After a `Bury` the operation starts over, so its answer does not rest on that state.
             if is_chosen && !matches!(purpose, Purpose::Bury { .. }) {
                 self.settled = Settled::Accepted;

@@ -1,0 +1,1 @@
+//! Documents, adoption, the rules for nodes, and the copy of one key.
