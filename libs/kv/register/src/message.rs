@@ -65,7 +65,7 @@ pub enum Request {
     /// Like `Read`, but asks only for a digest. Another node is asked for the full state.
     ReadDigest,
     /// Like `Install`, but the floor does not stop it either: other keys may have raised that above any old key. Only while the ring
-    /// changes, to a home of either list, and under the document under which a quorum was seen to hold the state.
+    /// changes, to a node of either list, and under the document under which a quorum was seen to hold the state.
     Copy {
         /// The ballot it was chosen at.
         ballot: Ballot,

@@ -15,6 +15,7 @@
 //!    never goes back to an older document.
 //! 3. What was chosen before the joint phase is on a quorum of the new list by the look, and what is chosen in it by its own quorum.
 //! 4. A change that reached only one node may surface later. Promises are not copied, so [`Document::bar`] stands in for all of them.
+//!    Until the bar is in force, each accept under two lists follows a prepare, and so lies above the promises of the old list.
 //! 5. Nodes drop no record while the ring changes ([`RingRules`]), and no old copy comes back with a node that returns ([`adopt`]).
 
 mod copy;

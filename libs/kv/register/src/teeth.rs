@@ -91,6 +91,8 @@ pub enum Tooth {
     SleeperVotes,
     /// An operation that moves to a newer ring document starts over, though a node may have taken its change.
     MovedWithoutLearning,
+    /// While two lists vote, blind writes, reserved ballots and write-backs go without a prepare.
+    UnpreparedWhileJoint,
 }
 
 impl Tooth {

@@ -127,6 +127,9 @@ impl Operation {
             }
             return self.answered(cx, answer, copies);
         }
+        if self.must_prepare() {
+            return self.begin_change(cx);
+        }
         self.write_back(cx, &evidence.holders, evidence.newest, state, answer);
     }
 

@@ -57,6 +57,14 @@ impl Operation {
         })
     }
 
+    /// Whether each accept has to follow a prepare of its own: no blind write, no reserved ballot, no write-back. That is so while joint.
+    ///
+    /// The new nodes know nothing of the old list's promises, and the bar is not in force yet. So a majority of them could take a ballot
+    /// that the old list refuses, and it would count as chosen in the new ring, below a change that may still surface.
+    pub(super) fn must_prepare(&self) -> bool {
+        self.members.lists.is_joint() && !bites(Tooth::UnpreparedWhileJoint)
+    }
+
     /// Sends the state that this round has chosen to the future homes that lack it. Otherwise copying would never catch up with the writes.
     pub(super) fn send_along(&self, cx: &mut Context<'_>) {
         let lists = &self.members.lists;

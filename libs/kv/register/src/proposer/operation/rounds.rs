@@ -20,6 +20,7 @@ impl Operation {
             Next::Begin if self.command == Command::Get && !self.by_change => {
                 self.start_round(cx, Phase::Read, Request::Read, self.spares_at_once);
             }
+            Next::Begin if self.must_prepare() => self.begin_change(cx),
             Next::Begin => {
                 if self.among_others || !self.propose_remembered(cx) {
                     self.begin_unremembered(cx);
