@@ -1,80 +1,29 @@
 //! The configuration of an exploration: the operations, the possible faults, and the bounds.
 
 use std::fmt;
-use std::sync::Arc;
 
-use register::change::{Command, Expect};
+use crate::bounds::{ANY, Bounds, MAX_MESSAGES};
+use crate::documents;
+use crate::ring_change::RingChange;
+use crate::verb::Verb;
 
 /// Nodes on the key's preference list.
 pub const NODES: usize = 3;
+/// Most nodes on all lists of a changing ring together.
+pub const MAX_NODES: usize = 5;
 /// Number of homes. They come first; the last node is the spare.
 pub const HOMES: usize = 2;
 /// The rank of the spare.
 pub const SPARE: usize = 2;
 /// Most coordinators in a configuration.
 pub const MAX_COORDINATORS: usize = 4;
-/// Most operations, hand-overs and collections together in a configuration.
+/// Most operations and chores together in a configuration.
 pub const MAX_PROCESSES: usize = 6;
 /// The value that exists at the start of [`Start::Holding`].
 pub const FIRST_VALUE: u32 = 1;
-/// Time to live of [`Verb::PutEnding`], in milliseconds.
-pub const TTL_MS: u64 = 100;
-/// How far [`Bounds::clock_jumps`] moves a clock, in milliseconds: beyond the end of a value put for [`TTL_MS`], but within the clock skew
-/// that coordinators accept.
+/// How far [`Bounds::clock_jumps`] moves a clock, in milliseconds: beyond the end of a value put for [`TTL_MS`](crate::TTL_MS), but within
+/// the clock skew that coordinators accept.
 pub const JUMP_MS: u64 = 200;
-
-/// What an operation does. The checker tells writes apart by their values, so every write of a configuration needs a value of its own.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Verb {
-    /// Read.
-    Get,
-    /// Unconditionally set to this value.
-    Put(u32),
-    /// Unconditionally set to this value, for [`TTL_MS`].
-    PutEnding(u32),
-    /// Unconditionally delete.
-    Delete,
-    /// Set to the second value if the first one is there (`None`: if the key is absent).
-    Cas(Option<u32>, u32),
-}
-
-impl Verb {
-    /// The command for the register.
-    #[must_use]
-    pub fn command(self) -> Command {
-        let text = |value: u32| Arc::from(value.to_string());
-        match self {
-            Self::Get => Command::Get,
-            Self::Put(value) | Self::PutEnding(value) => Command::Put {
-                value: text(value),
-                ttl_ms: matches!(self, Self::PutEnding(_)).then_some(TTL_MS),
-                fence: None,
-            },
-            Self::Delete => Command::Delete {
-                version: None,
-                fence: None,
-            },
-            Self::Cas(expected, new) => Command::Cas {
-                expect: expected.map_or(Expect::Version(None), |value| Expect::Value(value.into())),
-                new: text(new),
-                fence: None,
-            },
-        }
-    }
-}
-
-impl fmt::Display for Verb {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Get => f.write_str("get"),
-            Self::Put(value) => write!(f, "put {value}"),
-            Self::PutEnding(value) => write!(f, "put {value} for {TTL_MS} ms"),
-            Self::Delete => f.write_str("delete"),
-            Self::Cas(None, new) => write!(f, "cas ∅→{new}"),
-            Self::Cas(Some(expected), new) => write!(f, "cas {expected}→{new}"),
-        }
-    }
-}
 
 /// An operation of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,6 +35,28 @@ pub struct Planned {
     /// The operations that must end before this one is called, by an answer or by their deadline. They are given as indices into
     /// [`Configuration::operations`], all lower than this one's. Once they have ended, the operation may be called at any moment.
     pub after: Vec<usize>,
+    /// The number of the ring document under which it is called. That may be any time after the document was written.
+    pub document: u8,
+    /// The newer documents that its coordinator may learn of, at any moment. The operation then goes on under that one.
+    pub moves_to: Vec<u8>,
+    /// Its own bound in place of [`Bounds::rounds`].
+    pub rounds: Option<u8>,
+    /// Nodes that it cannot reach, and that its coordinator suspects. So it asks the spares at once if a home is among them.
+    pub cut_off_from: Vec<usize>,
+}
+
+impl Planned {
+    const fn new(verb: Verb, coordinator: usize, after: Vec<usize>) -> Self {
+        Self {
+            verb,
+            coordinator,
+            after,
+            document: 1,
+            moves_to: Vec::new(),
+            rounds: None,
+            cut_off_from: Vec::new(),
+        }
+    }
 }
 
 /// Background work that runs beside the operations. It begins once, at any moment at which there is work for it.
@@ -95,6 +66,19 @@ pub enum Chore {
     HandOver,
     /// A tombstone is garbage-collected.
     Collect,
+    /// The key is copied to its future homes.
+    Copy,
+    /// The look has found that the key differs, and an operation brings it to both quorums.
+    Carry,
+}
+
+/// A chore, which lies wholly under one ring document.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PlannedChore {
+    /// What it does.
+    pub chore: Chore,
+    /// The number of the document.
+    pub document: u8,
 }
 
 /// What the nodes hold at the start.
@@ -111,62 +95,6 @@ pub enum Start {
     },
 }
 
-/// The bounds of an exploration. It covers all executions within them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Bounds {
-    /// Rounds of messages that an operation may begin. An operation that would need more counts as stopped for ever.
-    pub rounds: u8,
-    /// Timeouts while operations wait for nodes, over all operations. After a timeout an operation asks the spare, or continues without the
-    /// missing answers. Deadlines and pauses are not counted. [`ANY`] means no bound.
-    pub timeouts: u8,
-    /// Lost answers to requests that changed a node. This matters only with prompt answers; otherwise an answer is lost by never arriving.
-    /// [`ANY`] means no bound.
-    pub lost_answers: u8,
-    /// Requests that reach their node a second time after they were answered.
-    pub duplicates: u8,
-    /// Requests that reach their node a second time *before* the delivery that is answered, as with a transport that resends requests by
-    /// itself. The protocol does not tolerate that (see the [crate documentation](crate)); this bound serves to show it.
-    pub transport_repeats: u8,
-    /// Requests that a node does not accept because it is down. The sender learns of it.
-    pub refused_connections: u8,
-    /// Coordinators whose clock jumps ahead by [`JUMP_MS`], once each.
-    pub clock_jumps: u8,
-    /// Messages in flight that can still change something. Worlds with more are not explored.
-    pub messages: usize,
-}
-
-impl Bounds {
-    /// Limits the number of timeouts and lost answers.
-    #[must_use]
-    pub const fn faults(mut self, timeouts: u8, lost_answers: u8) -> Self {
-        self.timeouts = timeouts;
-        self.lost_answers = lost_answers;
-        self
-    }
-
-    /// Bounds without repeated requests, refused connections and clock jumps. Messages are still reordered, delayed and lost, timers fire
-    /// at any moment, and operations may end with an unknown outcome.
-    #[must_use]
-    pub const fn rounds(rounds: u8) -> Self {
-        Self {
-            rounds,
-            timeouts: ANY,
-            lost_answers: ANY,
-            duplicates: 0,
-            transport_repeats: 0,
-            refused_connections: 0,
-            clock_jumps: 0,
-            messages: MAX_MESSAGES,
-        }
-    }
-}
-
-/// The value of a bound that means "unlimited".
-pub const ANY: u8 = u8::MAX;
-
-/// Most messages in flight in a world.
-pub const MAX_MESSAGES: usize = 28;
-
 /// A small cluster and everything that may happen in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Configuration {
@@ -174,8 +102,10 @@ pub struct Configuration {
     pub start: Start,
     /// The clients' operations.
     pub operations: Vec<Planned>,
-    /// Hand-overs and collections.
-    pub chores: Vec<Chore>,
+    /// The background work.
+    pub chores: Vec<PlannedChore>,
+    /// How the ring changes.
+    pub ring: RingChange,
     /// How far the clock of each coordinator is ahead of the first one's, in milliseconds. There is one entry per coordinator; the last
     /// coordinator does the chores.
     pub clocks_ahead_ms: Vec<u64>,
@@ -197,15 +127,12 @@ impl Configuration {
     /// Concurrent operations, each at its own coordinator, on an empty key.
     #[must_use]
     pub fn concurrent(verbs: &[Verb], bounds: Bounds) -> Self {
-        let planned = |(coordinator, verb): (usize, &Verb)| Planned {
-            verb: *verb,
-            coordinator,
-            after: Vec::new(),
-        };
+        let planned = |(coordinator, verb): (usize, &Verb)| Planned::new(*verb, coordinator, Vec::new());
         Self {
             start: Start::Empty,
             operations: verbs.iter().enumerate().map(planned).collect(),
             chores: Vec::new(),
+            ring: RingChange::default(),
             clocks_ahead_ms: vec![0; verbs.len()],
             reserve: false,
             bounds,
@@ -219,11 +146,7 @@ impl Configuration {
     #[must_use]
     pub fn then(mut self, verb: Verb, coordinator: usize) -> Self {
         let after = (0..self.operations.len()).collect();
-        self.operations.push(Planned {
-            verb,
-            coordinator,
-            after,
-        });
+        self.operations.push(Planned::new(verb, coordinator, after));
         self.clocks_ahead_ms
             .resize(self.clocks_ahead_ms.len().max(coordinator + 1), 0);
         self
@@ -238,12 +161,69 @@ impl Configuration {
 
     /// Adds a chore, done by a coordinator that runs no client's operation.
     #[must_use]
-    pub fn with(mut self, chore: Chore) -> Self {
-        self.chores.push(chore);
+    pub fn with(self, chore: Chore) -> Self {
+        self.with_under(chore, 1)
+    }
+
+    /// Like [`Self::with`], under the ring document of this number.
+    #[must_use]
+    pub fn with_under(mut self, chore: Chore, document: u8) -> Self {
+        self.chores.push(PlannedChore { chore, document });
         let coordinators = self.operations.iter().map(|planned| planned.coordinator + 1);
         let own = coordinators.max().unwrap_or(0) + 1;
         self.clocks_ahead_ms.resize(own, 0);
         self
+    }
+
+    /// Makes the ring change. `documents` has the [document](Planned::document) of each operation.
+    ///
+    /// # Panics
+    /// If there is not one document per operation.
+    #[must_use]
+    pub fn changing(mut self, ring: RingChange, documents: &[u8]) -> Self {
+        assert_eq!(documents.len(), self.operations.len(), "one document per operation");
+        for (planned, document) in self.operations.iter_mut().zip(documents) {
+            planned.document = *document;
+        }
+        self.ring = ring;
+        self
+    }
+
+    /// Lets the operation at this place [move](Planned::moves_to) to these documents.
+    #[must_use]
+    pub fn moving(mut self, place: usize, documents: &[u8]) -> Self {
+        self.operations[place].moves_to = documents.to_vec();
+        self
+    }
+
+    /// Gives the operation at this place its own [bound of rounds](Planned::rounds).
+    #[must_use]
+    pub fn with_rounds(mut self, place: usize, rounds: u8) -> Self {
+        self.operations[place].rounds = Some(rounds);
+        self
+    }
+
+    /// [Cuts](Planned::cut_off_from) the operation at this place off from these nodes.
+    #[must_use]
+    pub fn cutting_off(mut self, place: usize, nodes: &[usize]) -> Self {
+        self.operations[place].cut_off_from = nodes.to_vec();
+        self
+    }
+
+    /// The nodes that the process at this place cannot reach.
+    pub(crate) fn unreachable_for(&self, place: usize) -> &[usize] {
+        self.operations.get(place).map_or(&[], |planned| &planned.cut_off_from)
+    }
+
+    /// How many rounds the process at this place may begin.
+    pub(crate) fn rounds_of(&self, place: usize) -> u8 {
+        let own = self.operations.get(place).and_then(|planned| planned.rounds);
+        own.unwrap_or(self.bounds.rounds)
+    }
+
+    /// The chore at this place. The places of the chores follow those of the operations.
+    pub(crate) fn chore(&self, place: usize) -> Option<PlannedChore> {
+        self.chores.get(place.checked_sub(self.operations.len())?).copied()
     }
 
     /// Makes coordinators reserve ballots.
@@ -289,13 +269,27 @@ impl Configuration {
                 ));
             }
         }
-        Ok(())
+        self.ring.validate()?;
+        documents::placements(&self.ring.steps)?;
+        let of_operations = self
+            .operations
+            .iter()
+            .flat_map(|planned| planned.moves_to.iter().chain([&planned.document]));
+        let mut used = of_operations.chain(self.chores.iter().map(|planned| &planned.document));
+        match used.find(|number| !self.ring.has_document(**number)) {
+            Some(number) => Err(format!("the ring has no document {number}")),
+            None => Ok(()),
+        }
     }
 }
 
 /// For example `{put 10 ∥ get}; get from {0,2} with hand-over`.
 impl fmt::Display for Configuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let changes = !self.ring.steps.is_empty();
+        if changes {
+            write!(f, "{}: ", self.ring)?;
+        }
         match self.start {
             Start::Empty => {}
             Start::Holding { tombstone, without } => {
@@ -312,12 +306,29 @@ impl fmt::Display for Configuration {
             if planned.coordinator != place {
                 write!(f, "@{}", planned.coordinator + 1)?;
             }
+            if changes {
+                write!(f, " under {}", planned.document)?;
+            }
+            for document in &planned.moves_to {
+                write!(f, "/{document}")?;
+            }
+            for node in &planned.cut_off_from {
+                write!(f, " without n{node}")?;
+            }
+            if let Some(rounds) = planned.rounds {
+                write!(f, " in {rounds} rounds")?;
+            }
         }
-        for chore in &self.chores {
-            f.write_str(match chore {
+        for planned in &self.chores {
+            f.write_str(match planned.chore {
                 Chore::HandOver => " + hand-over",
                 Chore::Collect => " + collection",
+                Chore::Copy => " + copy",
+                Chore::Carry => " + carrying",
             })?;
+            if changes {
+                write!(f, " under {}", planned.document)?;
+            }
         }
         if self.reserve {
             f.write_str(", reserving")?;

@@ -1,10 +1,11 @@
 //! The delivery of messages: to nodes, and to the processes that wait for answers. Also drops messages that no longer matter.
 
-use crate::configuration::NODES;
+use crate::configuration::MAX_NODES;
 use crate::engine::{Engine, Input};
-use crate::message::NOBODY;
+use crate::message::{Body, NOBODY};
 use crate::process::Process;
-use crate::world::{Changes, StepResult, Successors, Transition, World, WrongTransition, spend};
+use crate::transitions::{Changes, StepResult, spend};
+use crate::world::{Successors, Transition, World, WrongTransition};
 
 impl Engine<'_> {
     /// Delivers a request to its node, or reports to the sender that the node is down.
@@ -14,29 +15,30 @@ impl Engine<'_> {
         number: u32,
         next: &mut Successors,
     ) -> Result<(), WrongTransition> {
-        let (from, rank) = {
+        let (from, node) = {
             let message = self.messages.thing(number);
-            (message.from, message.rank)
+            (message.from, message.node)
         };
-        let asked = self.ask(world.nodes[rank], number);
         let deliver = Transition::Deliver(number);
+        let receiver = self.receiver(world, number).map_err(|rule| (deliver, rule))?;
+        let asked = self.ask(receiver, number);
         if asked.broken && self.plan.judge_nodes {
-            return Err((deliver, self.rule_violated(world.nodes[rank], number)));
+            return Err((deliver, self.rule_violated(receiver, number)));
         }
-        let changed = asked.node != world.nodes[rank];
-        let contradicted = |other| other != rank && self.contradict(asked.node, world.nodes[other]);
-        if changed && self.plan.judge_nodes && (0..NODES).any(contradicted) {
+        let changed = asked.node != world.nodes[node];
+        let contradicted = |other| other != node && self.contradict(asked.node, world.nodes[other]);
+        if changed && self.plan.judge_nodes && (0..MAX_NODES).any(contradicted) {
             return Err((deliver, "two nodes hold different states under one ballot".to_owned()));
         }
         let mut after = *world;
-        after.nodes[rank] = asked.node;
+        after.nodes[node] = asked.node;
         let delivered = after.without_message(number);
-        self.answer(&delivered, deliver, rank, asked.answer, changed, next)?;
+        self.answer(&delivered, deliver, node, asked.answer, changed, next)?;
         if from == NOBODY {
             return Ok(());
         }
         if changed {
-            self.repeat(world, &after, number, next)?;
+            self.repeat(&after, number, asked.answer, next)?;
         }
         let mut refused = world.without_message(number);
         if self.is_told_of_failures(world.processes[from])
@@ -52,26 +54,34 @@ impl Engine<'_> {
         Ok(())
     }
 
+    /// The form of the node that decides this request. A node that is behind is first told the sender's document.
+    ///
+    /// # Errors
+    /// The rule that the node violates when it is told.
+    pub(crate) fn receiver(&mut self, world: &World, request: u32) -> Result<u32, String> {
+        let message = self.messages.thing(request);
+        self.told(world, message.node, message.document)
+    }
+
     /// Delivers a request twice: the copy arrives after the original, or before it. In `after` the node has changed and the request is
     /// still in flight.
     fn repeat(
         &mut self,
-        world: &World,
         after: &World,
         number: u32,
+        answer: Option<u32>,
         next: &mut Successors,
     ) -> Result<(), WrongTransition> {
-        let (rank, echo) = {
+        let (node, echo) = {
             let message = self.messages.thing(number);
-            (message.rank, message.echo())
+            (message.node, message.echo())
         };
         let bounds = self.plan.bounds;
         let mut kept = *after;
         if spend(&mut kept.spent.duplicates, bounds.duplicates) {
             let echo = self.messages.number(echo);
-            let answer = self.ask(world.nodes[rank], number).answer;
             match kept.without_message(number).with_message(echo, bounds.messages) {
-                Some(kept) => self.answer(&kept, Transition::DeliverAndKeep(number), rank, answer, true, next)?,
+                Some(kept) => self.answer(&kept, Transition::DeliverAndKeep(number), node, answer, true, next)?,
                 None => next.beyond += 1,
             }
         }
@@ -80,7 +90,7 @@ impl Engine<'_> {
             self.reach(
                 Transition::DeliverCopy(number),
                 StepResult::To(before),
-                Changes::rank(rank),
+                Changes::node(node),
                 next,
             );
         }
@@ -92,14 +102,14 @@ impl Engine<'_> {
         &mut self,
         world: &World,
         transition: Transition,
-        rank: usize,
+        node: usize,
         answer: Option<u32>,
         changed: bool,
         next: &mut Successors,
     ) -> Result<(), WrongTransition> {
         let changes = Changes {
             places: 0,
-            rank: changed.then_some(rank),
+            node: changed.then_some(node),
         };
         let awaited = |answer: &u32| self.messages.thing(*answer).from;
         let place = answer.as_ref().map(awaited);
@@ -163,6 +173,15 @@ impl Engine<'_> {
         }
     }
 
+    /// Whether the request can never change the key on a node of this form.
+    fn is_inert(&mut self, node: u32, request: u32) -> bool {
+        let message = self.messages.thing(request);
+        if message.document > self.nodes.thing(node).document() {
+            return matches!(&message.body, Body::Request(request) if request.is_read());
+        }
+        self.ask(node, request).inert
+    }
+
     /// Drops messages that can no longer change anything. These are answers that nobody awaits, and requests whose answer nobody awaits if
     /// their node will always refuse them or answer them without a change.
     fn drop_idle_messages(&mut self, world: &mut World, changes: Changes) {
@@ -170,12 +189,12 @@ impl Engine<'_> {
         while at < world.flying_count {
             let number = world.flying[at];
             let message = self.messages.thing(number);
-            let (from, to, is_request) = (message.from, message.rank, message.is_request());
+            let (from, to, is_request) = (message.from, message.node, message.is_request());
             let by_place = from != NOBODY && changes.places & 1 << from != 0;
-            let by_rank = is_request && (changes.rank == Some(to) || from == NOBODY);
-            let idle = (by_place || by_rank) && {
+            let by_node = is_request && (changes.node == Some(to) || from == NOBODY);
+            let idle = (by_place || by_node) && {
                 let awaited = from != NOBODY && self.awaits(world.processes[from], number);
-                !awaited && (!is_request || self.ask(world.nodes[to], number).inert)
+                !awaited && (!is_request || self.is_inert(world.nodes[to], number))
             };
             if idle {
                 world.flying_count -= 1;

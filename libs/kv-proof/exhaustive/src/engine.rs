@@ -5,16 +5,21 @@
 //! run only for new combinations of parts; otherwise the stored result is used.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use register::Ballot;
 use register::proposer::Coordinator;
-use register::{Ballot, Request, RequestId};
+use register::ring::Document;
 
-use crate::configuration::{Chore, Configuration, JUMP_MS};
+use crate::configuration::Configuration;
+use crate::documents::{self, Placement};
 use crate::fingerprint::{Fingerprint, Interner, Map};
-use crate::history::{self, ClientAnswer, History};
+use crate::history::{ClientAnswer, History};
 use crate::message::{Body, Message, NOBODY};
+use crate::mistake::Mistake;
+use crate::mover::Mover;
 use crate::node::Node;
-use crate::process::{self, Process, ProcessEvent, ProcessOutput, Running, Timer};
+use crate::process::{self, Process, Timer};
 
 /// The number of [`Process::NotBegun`].
 pub(crate) const NOT_BEGUN: u32 = 0;
@@ -24,8 +29,6 @@ pub(crate) const ENDED: u32 = 1;
 pub(crate) const RETIRED: u32 = u32::MAX;
 /// The first coordinator's clock, Unix milliseconds.
 pub(crate) const EPOCH_MS: u64 = 1_700_000_000_000;
-/// The first request id of the operations that settle a key. The ids of client operations start at 1.
-const SETTLING: u64 = 100;
 
 /// Takes the place of a step's number for the call of an operation.
 const CALLED: u32 = u32::MAX;
@@ -35,8 +38,10 @@ const CALLED: u32 = u32::MAX;
 pub(crate) enum Input {
     /// An operation is called.
     Call,
-    /// A chore begins, based on the record of this node.
-    Begin(u32),
+    /// A chore begins, based on the record of this node if it needs one.
+    Begin(Option<u32>),
+    /// An operation goes on under the document of this number.
+    Move(u8),
     /// This answer arrives.
     Reply(u32),
     /// This request did not reach its node.
@@ -62,6 +67,8 @@ pub(crate) struct Step {
     pub(crate) coordinator: u32,
     pub(crate) sent: Vec<u32>,
     pub(crate) answer: Option<ClientAnswer>,
+    /// The step has brought the key to both quorums of the joint document of this number.
+    pub(crate) carried_under: Option<u8>,
     /// The step changed nothing.
     pub(crate) nothing: bool,
     /// The step exceeded the bound of rounds.
@@ -83,11 +90,19 @@ pub(crate) struct DecidedIds {
 #[derive(Debug)]
 pub(crate) struct Engine<'a> {
     pub(crate) plan: &'a Configuration,
+    pub(crate) mistake: Option<Mistake>,
+    /// For each ring document, from document 1 on.
+    placements: Vec<Placement>,
     pub(crate) messages: Interner<Message>,
     pub(crate) nodes: Interner<Node>,
     pub(crate) processes: Interner<Process>,
     pub(crate) coordinators: Interner<Coordinator>,
     pub(crate) histories: Interner<History>,
+    pub(crate) documents: Interner<Arc<Document>>,
+    pub(crate) movers: Interner<Mover>,
+    pub(crate) after_telling: Map<(u32, usize, u32), u32>,
+    pub(crate) after_looking: Map<(u32, usize, u32), u32>,
+    pub(crate) after_carrying: Map<u32, u32>,
     asked: Map<(u32, u32), DecidedIds>,
     broken: Map<(u32, u32), String>,
     steps: Vec<Step>,
@@ -101,14 +116,21 @@ pub(crate) struct Engine<'a> {
 }
 
 impl<'a> Engine<'a> {
-    pub(crate) fn new(plan: &'a Configuration) -> Self {
+    pub(crate) fn new(plan: &'a Configuration, mistake: Option<Mistake>) -> Self {
         let mut engine = Self {
             plan,
+            mistake,
+            placements: documents::placements(&plan.ring.steps).expect("the steps were validated"),
             messages: Interner::new(),
             nodes: Interner::new(),
             processes: Interner::new(),
             coordinators: Interner::new(),
             histories: Interner::new(),
+            documents: Interner::new(),
+            movers: Interner::new(),
+            after_telling: Map::default(),
+            after_looking: Map::default(),
+            after_carrying: Map::default(),
             asked: Map::default(),
             broken: Map::default(),
             steps: Vec::new(),
@@ -132,6 +154,16 @@ impl<'a> Engine<'a> {
             .map_or(last, |planned| planned.coordinator)
     }
 
+    /// The key's nodes under the document of this number.
+    pub(crate) fn placement(&self, document: u8) -> &Placement {
+        &self.placements[usize::from(document) - 1]
+    }
+
+    /// Whether a node of this form rejects the request because of its document. It will then do so for ever.
+    pub(crate) fn rejects(&self, node: u32, request: &Message) -> bool {
+        request.document < self.nodes.thing(node).document() && self.mistake != Some(Mistake::OldMessagesTaken)
+    }
+
     pub(crate) fn node(&mut self, node: Node) -> u32 {
         let holds = node
             .accepted()
@@ -151,7 +183,7 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Applies the request to the node.
+    /// Applies the request to the node, which must have been told the request's document.
     pub(crate) fn ask(&mut self, node: u32, request: u32) -> DecidedIds {
         if let Some(asked) = self.asked.get(&(node, request)) {
             return *asked;
@@ -160,17 +192,22 @@ impl<'a> Engine<'a> {
         let Body::Request(question) = &message.body else {
             unreachable!("only requests are given to nodes");
         };
-        let done = self.nodes.thing(node).ask(question);
-        if let Some(broken) = done.broken.clone() {
-            self.broken.insert((node, request), broken);
-        }
-        let answer = (message.from != NOBODY).then(|| self.messages.number(message.answered(done.reply)));
-        let asked = DecidedIds {
-            node: self.node(done.node),
-            answer,
-            inert: done.inert && (self.plan.drop_refused || question.is_read()),
-            broken: done.broken.is_some(),
+        let mut asked = DecidedIds {
+            node,
+            answer: None,
+            inert: true,
+            broken: false,
         };
+        let mut answer = Body::Rejected;
+        if !self.rejects(node, &message) {
+            let done = self.nodes.thing(node).ask(question);
+            asked.node = self.node(done.node);
+            asked.inert = done.inert && (self.plan.drop_refused || question.is_read());
+            asked.broken = done.broken.is_some();
+            self.broken.extend(done.broken.map(|rule| ((node, request), rule)));
+            answer = Body::Reply(done.reply);
+        }
+        asked.answer = (message.from != NOBODY).then(|| self.messages.number(message.answered(answer)));
         self.asked.insert((node, request), asked);
         asked
     }
@@ -201,18 +238,11 @@ impl<'a> Engine<'a> {
         if running.life != message.life {
             return false;
         }
-        let (round, rank) = (message.round, message.rank);
-        let event = match &message.body {
-            Body::Reply(reply) => ProcessEvent::Reply {
-                round,
-                rank,
-                reply: reply.clone(),
-            },
-            Body::Request(_) if !running.is_told_of_failures() => return true,
-            Body::Request(_) => ProcessEvent::NotDelivered { round, rank },
-        };
+        if message.is_request() && !running.is_told_of_failures() {
+            return true;
+        }
         let mut probe = running.clone();
-        let output = probe.handle(&mut process::coordinator(0, false), EPOCH_MS, event);
+        let output = probe.handle(&mut process::coordinator(0, false), EPOCH_MS, message.event());
         !output.is_nothing() || Fingerprint::of_form(&probe) != Fingerprint::of_form(running)
     }
 
@@ -230,115 +260,6 @@ impl<'a> Engine<'a> {
 
     pub(crate) fn taken(&self, step: u32) -> &Step {
         &self.steps[step as usize]
-    }
-
-    fn take_step(&mut self, cause: StepInput) -> Step {
-        let mut coordinator = self.coordinators.thing(cause.coordinator).clone();
-        let begun = self.begin(cause);
-        let Some((mut running, event)) = begun else {
-            return Step::nothing(cause);
-        };
-        let at = self.coordinator_of(cause.place);
-        let now_ms = EPOCH_MS + self.plan.clocks_ahead_ms[at] + if cause.jumped { JUMP_MS } else { 0 };
-        let is_timer = matches!(event, ProcessEvent::Timer(_));
-        let mut output = running.handle(&mut coordinator, now_ms, event);
-        let mut sent = self.sent(cause.place, &running, &output);
-        if output.chore_over == Some(true) {
-            running = Running::settle(RequestId(SETTLING + cause.place as u64));
-            output = running.handle(&mut coordinator, now_ms, ProcessEvent::Start);
-            sent = self.sent(cause.place, &running, &output);
-        }
-        let ended = output.outcome.is_some() || output.chore_over.is_some();
-        let verb = self.plan.operations.get(cause.place).map(|planned| planned.verb);
-        let answer = match (&output.outcome, verb) {
-            (Some(outcome), Some(verb)) => history::client_answer(verb, outcome).map(Some),
-            (Some(register::proposer::Outcome::Corrupt { ballot }), None) => Err(format!("two states under {ballot}")),
-            _ => Ok(None),
-        };
-        let beyond = output.rounds > self.plan.bounds.rounds;
-        let quiet = output.is_nothing();
-        let process = if ended {
-            ENDED
-        } else {
-            self.processes.number(Process::Running(Box::new(running)))
-        };
-        let coordinator = self.coordinators.number(coordinator);
-        let unchanged = process == cause.process || is_timer && self.differ_by_a_timer(cause.process, process);
-        Step {
-            nothing: quiet && coordinator == cause.coordinator && unchanged,
-            process,
-            coordinator,
-            sent,
-            broken: answer.as_ref().err().cloned(),
-            answer: answer.unwrap_or_default(),
-            beyond,
-        }
-    }
-
-    /// The state machine that takes the step (a new one for a call), and the event for it.
-    fn begin(&self, cause: StepInput) -> Option<(Running, ProcessEvent)> {
-        let answered = |message: u32| {
-            let message = self.messages.thing(message);
-            (message.round, message.rank, &message.body)
-        };
-        let event = match cause.input {
-            Input::Call | Input::Begin(_) => ProcessEvent::Start,
-            Input::Timer(timer) => ProcessEvent::Timer(timer),
-            Input::Reply(message) => match answered(message) {
-                (round, rank, Body::Reply(reply)) => ProcessEvent::Reply {
-                    round,
-                    rank,
-                    reply: reply.clone(),
-                },
-                _ => return None,
-            },
-            Input::NotDelivered(message) => {
-                let (round, rank, _) = answered(message);
-                ProcessEvent::NotDelivered { round, rank }
-            }
-        };
-        let running = match (cause.input, self.processes.thing(cause.process)) {
-            (Input::Call, _) => {
-                let verb = self.plan.operations[cause.place].verb;
-                Running::operation(verb.command(), RequestId(cause.place as u64 + 1))
-            }
-            (Input::Begin(node), _) => self.chore(cause.place, node)?,
-            (_, Process::Running(running)) => Running::clone(running),
-            _ => return None,
-        };
-        Some((running, event))
-    }
-
-    /// The chore that the node's record calls for, if any.
-    fn chore(&self, place: usize, node: u32) -> Option<Running> {
-        let (ballot, state) = self.nodes.thing(node).accepted()?;
-        match self.plan.chores[place - self.plan.operations.len()] {
-            Chore::HandOver => Some(Running::hand_over(ballot, state.clone())),
-            Chore::Collect => Running::collect(ballot, state.clone()),
-        }
-    }
-
-    fn sent(&mut self, place: usize, running: &Running, output: &ProcessOutput) -> Vec<u32> {
-        let message = |(round, rank, request): &(u32, usize, Request)| Message {
-            from: place,
-            life: running.life,
-            round: *round,
-            rank: *rank,
-            body: Body::Request(request.clone()),
-        };
-        let messages: Vec<_> = output.sends.iter().map(message).collect();
-        messages
-            .into_iter()
-            .map(|message| self.messages.number(message))
-            .collect()
-    }
-
-    /// True if the two processes differ only in their timers, as when a timer fires without any other effect.
-    fn differ_by_a_timer(&self, before: u32, after: u32) -> bool {
-        match (self.processes.thing(before), self.processes.thing(after)) {
-            (Process::Running(before), Process::Running(after)) => before.is_same_machine(after),
-            _ => false,
-        }
     }
 
     pub(crate) fn call(&mut self, history: u32, place: usize) -> u32 {
@@ -394,19 +315,5 @@ impl<'a> Engine<'a> {
     /// The numbers of distinct nodes, processes and messages.
     pub(crate) fn forms(&self) -> (usize, usize, usize) {
         (self.nodes.len(), self.processes.len(), self.messages.len())
-    }
-}
-
-impl Step {
-    fn nothing(cause: StepInput) -> Self {
-        Self {
-            process: cause.process,
-            coordinator: cause.coordinator,
-            sent: Vec::new(),
-            answer: None,
-            nothing: true,
-            beyond: false,
-            broken: None,
-        }
     }
 }

@@ -6,7 +6,8 @@ use linearizability::{Entry, NEVER, Op, check};
 use register::change::Answer;
 use register::proposer::Outcome;
 
-use crate::configuration::{Configuration, FIRST_VALUE, MAX_PROCESSES, Start, Verb};
+use crate::configuration::{Configuration, FIRST_VALUE, MAX_PROCESSES, Start};
+use crate::verb::Verb;
 
 /// What a client learned about its operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -204,7 +205,7 @@ fn number(text: &str) -> Result<u32, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configuration::Bounds;
+    use crate::bounds::Bounds;
 
     const PUT: ClientAnswer = ClientAnswer::Answer(Op::Write(Some(10)));
 

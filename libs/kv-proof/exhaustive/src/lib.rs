@@ -1,12 +1,15 @@
 //! A model checker that explores every execution of a small register within stated bounds, using the real state machines.
 //!
 //! There is one key with two homes and a spare, two or three coordinators, and a few operations. A *world* is one global state: nodes,
-//! processes, coordinators and messages in flight. [`explore`] visits every world that can be reached from the start of a
+//! processes, coordinators, ring documents and messages in flight.
+//!
+//! [`explore`] visits every world that can be reached from the start of a
 //! [`Configuration`], breadth first. It stops at the first violation and reports a shortest path to it.
 //!
 //! # What is real
 //! The acceptor's `decide`, the proposer's `Operation` with its `Coordinator` (clock, ballots, reservations), `HandOver` and `Collect` are
-//! the code of `libs/kv/register`, compiled with its deliberate mistakes. No part of the protocol is modelled separately.
+//! the code of `libs/kv/register`, compiled with its deliberate mistakes. So are the ring's `Document`, `adopt`, `RingRules`, `CopyKey` and
+//! `Look`. Modelled here is only that a node rejects requests under an older document, and that documents are written once.
 //!
 //! # What may happen
 //! - A message in flight may arrive at any moment, in any order, or never. This covers loss, delay, partitions and crashed nodes: a node
@@ -17,10 +20,21 @@
 //!   operations, and every prefix is checked. An operation at another coordinator stands for a restart with empty memory.
 //! - Requests may be repeated and connections refused, each a bounded number of times.
 //!
+//! # A ring that changes
+//! A [`RingChange`] moves the key to other lists, out of five nodes. Every request is sent under one document.
+//! - A document is written as early as the protocol allows: at once, or for [`RingStep::Complete`] when the key has passed the look. That
+//!   misses nothing, because nobody has to learn of it.
+//! - A node may take any written document at any moment, and takes it at the latest with a request under it. With
+//!   [`RingChange::lazy_nodes`] it takes it only then. That leaves out early rejections, which differ from lost requests only in that the
+//!   sender learns of them. A test compares the histories.
+//! - The mover may look at any node of both lists at any moment, any number of times.
+//! - An operation is called under [`Planned::document`], however old that is by then, and may move to [`Planned::moves_to`] at any moment.
+//! - A node that has slept through a whole ring is not refilled: it stays out.
+//!
 //! # What is checked
 //! After every answer, the history so far (including pending operations) must be linearizable; `libs/kv-proof/linearizability` checks that.
 //! After every request, no promise, accepted ballot or floor of a node may have fallen, a node must not accept what it refused before, and
-//! each ballot must have only one state.
+//! each ballot must have only one state. When a node is told a document, neither its document nor the ring's bar or floor may fall.
 //!
 //! # What "exhaustive" means
 //! If an exploration finds nothing, then no execution of the configuration violates these rules, provided that each operation begins at
@@ -55,21 +69,33 @@
 //! of a part is stored once (the "collapse compression" of SPIN, Holzmann 1997), and each step of a state machine is computed once and then
 //! looked up. This takes tens of bytes per world, and requires of the register's types only `Clone` and `Debug`.
 
+mod bounds;
 mod configuration;
 mod delivery;
+mod documents;
 mod engine;
 mod fingerprint;
 mod history;
 mod message;
+mod mistake;
+mod mover;
 mod node;
 mod process;
+mod ring_change;
 mod search;
 mod start;
+mod step;
 mod story;
+mod transitions;
+mod verb;
 mod world;
 
+pub use bounds::{ANY, Bounds, MAX_MESSAGES};
 pub use configuration::{
-    ANY, Bounds, Chore, Configuration, FIRST_VALUE, HOMES, JUMP_MS, MAX_COORDINATORS, MAX_MESSAGES, MAX_PROCESSES,
-    NODES, Planned, SPARE, Start, TTL_MS, Verb,
+    Chore, Configuration, FIRST_VALUE, HOMES, JUMP_MS, MAX_COORDINATORS, MAX_NODES, MAX_PROCESSES, NODES, Planned,
+    PlannedChore, SPARE, Start,
 };
-pub use search::{Counterexample, Report, explore};
+pub use mistake::Mistake;
+pub use ring_change::{FIRST_LIST, RingChange, RingStep};
+pub use search::{Counterexample, Report, explore, explore_with};
+pub use verb::{TTL_MS, Verb};

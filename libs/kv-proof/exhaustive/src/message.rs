@@ -2,6 +2,8 @@
 
 use register::{Reply, Request};
 
+use crate::process::ProcessEvent;
+
 /// Marks the second copy of a request: no process awaits its answer.
 pub(crate) const NOBODY: usize = usize::MAX;
 
@@ -14,8 +16,12 @@ pub(crate) struct Message {
     pub(crate) life: u8,
     /// The machine's round.
     pub(crate) round: u32,
-    /// The rank of the node.
+    /// The rank of the node, as the machine counts.
     pub(crate) rank: usize,
+    /// The number of the node.
+    pub(crate) node: usize,
+    /// The number of the ring document under which the request was sent.
+    pub(crate) document: u8,
     pub(crate) body: Body,
 }
 
@@ -23,6 +29,8 @@ pub(crate) struct Message {
 pub(crate) enum Body {
     Request(Request),
     Reply(Reply),
+    /// The node is under a newer ring document, and has not looked at the request.
+    Rejected,
 }
 
 impl Message {
@@ -36,15 +44,24 @@ impl Message {
             from: NOBODY,
             life: 0,
             round: 0,
-            rank: self.rank,
-            body: self.body.clone(),
+            ..self.clone()
         }
     }
 
-    pub(crate) fn answered(&self, reply: Reply) -> Self {
-        Self {
-            body: Body::Reply(reply),
-            ..self.clone()
+    /// What the sender makes of an answer. For a request: what it makes of a refused connection.
+    pub(crate) fn event(&self) -> ProcessEvent {
+        let (round, rank) = (self.round, self.rank);
+        match &self.body {
+            Body::Reply(reply) => ProcessEvent::Reply {
+                round,
+                rank,
+                reply: reply.clone(),
+            },
+            Body::Request(_) | Body::Rejected => ProcessEvent::NotDelivered { round, rank },
         }
+    }
+
+    pub(crate) fn answered(&self, body: Body) -> Self {
+        Self { body, ..self.clone() }
     }
 }

@@ -1,13 +1,39 @@
-//! A node: the decisions of the real acceptor, and the rules that each of them must keep.
+//! A node: the real decisions on requests and on ring documents, and the rules that each of them must keep.
 
-use register::acceptor::{Change, Decision, decide};
-use register::{Ballot, Record, Reply, Request};
+use std::sync::Arc;
+
+use register::acceptor::{Change, Decision};
+use register::membership::NodeStatus;
+use register::ring::{Document, Place, RingRules, adopt};
+use register::scan::Partitions;
+use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
+
+use crate::documents::{self, ORIGIN, key};
 
 /// The node's durable record of the key. A crash loses nothing but messages.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct Node {
     pub(crate) record: Option<Record>,
     pub(crate) floor: Ballot,
+    /// The lowest reading that its clock can have: the newest one in a request that changed the node. None if no look will ask for it,
+    /// because it would tell worlds apart for nothing.
+    pub(crate) clock: Option<HlcTime>,
+    /// A node that has to be refilled stays blank.
+    standing: Standing,
+    /// None for document 1.
+    document: Option<Arc<Document>>,
+}
+
+impl Default for Node {
+    fn default() -> Self {
+        Self {
+            record: None,
+            floor: Ballot::ZERO,
+            clock: None,
+            standing: Standing::Voting,
+            document: None,
+        }
+    }
 }
 
 /// The result of a request to a node.
@@ -23,7 +49,9 @@ pub(crate) struct Decided {
 
 impl Node {
     pub(crate) fn ask(&self, request: &Request) -> Decided {
-        let Decision { reply, change } = decide(self.record.as_ref(), self.floor, request);
+        let Decision { reply, change } = self
+            .rules()
+            .decide(self.standing, self.record.as_ref(), self.floor, request);
         let unchanged = change == Change::Nothing;
         let mut node = self.clone();
         match change {
@@ -34,16 +62,82 @@ impl Node {
                 node.floor = floor;
             }
         }
+        if !unchanged {
+            node.clock = self.clock.map(|clock| clock.max(request.newest()));
+        }
         let inert = unchanged
             && (request.is_read()
-                || matches!(request, Request::Install { .. })
-                || matches!(reply, Reply::Refused { .. }));
+                || matches!(request, Request::Install { .. } | Request::Copy { .. })
+                || matches!(reply, Reply::Refused { .. } | Reply::Failed { .. }));
         Decided {
             broken: self.broken_by(&node, &reply),
             node,
             reply,
             inert,
         }
+    }
+
+    /// The node after it was told a document. `index` is its number. It drops a stale record at once: until a real node has done so, its
+    /// requests fail, which is the same as losing them.
+    ///
+    /// # Errors
+    /// The node rejects the document.
+    pub(crate) fn told(&self, index: usize, document: &Arc<Document>) -> Result<Self, String> {
+        let place = self.document.as_deref().map(|own| Place {
+            document: own.clone(),
+            name: documents::name(index),
+            stale: Partitions::default(),
+        });
+        let adoption = documents::adoption(document, index);
+        match adopt(&self.status(index), place.as_ref(), &adoption, 0) {
+            Err(error) => Err(format!("a node rejected a document of its own ring: {error}")),
+            Ok(None) => Ok(self.clone()),
+            Ok(Some(adopted)) => Ok(Self {
+                record: self.record.clone().filter(|_| !adopted.place.is_stale(&key())),
+                floor: adopted.status.floor,
+                clock: self.clock,
+                standing: adopted.status.standing,
+                document: Some(Arc::new(adopted.place.document)),
+            }),
+        }
+    }
+
+    /// What the node of this number says of itself.
+    pub(crate) fn status(&self, index: usize) -> NodeStatus {
+        NodeStatus {
+            generation: 1,
+            incarnation: index as u64 + 1,
+            standing: self.standing,
+            epoch: Some(self.document.as_ref().map_or(ORIGIN, |own| own.epoch)),
+            floor: self.floor,
+            ..NodeStatus::default()
+        }
+    }
+
+    /// The number of its ring document.
+    pub(crate) fn document(&self) -> u8 {
+        self.document.as_deref().map_or(1, documents::number_of)
+    }
+
+    fn rules(&self) -> RingRules {
+        self.document.as_ref().map(|own| own.rules()).unwrap_or_default()
+    }
+
+    /// The rule that the node violates if a document turns it into `after`.
+    pub(crate) fn broken_by_adoption(&self, after: &Self) -> Option<&'static str> {
+        let (old, new) = (self.rules(), after.rules());
+        [
+            (
+                after.document() < self.document(),
+                "a node went back to an older document",
+            ),
+            (new.bar < old.bar, "the ring's bar fell"),
+            (new.floor < old.floor, "the ring's floor fell"),
+            (after.floor < self.floor, "a node's floor fell"),
+            (after.floor < new.floor, "a node's floor is below the ring's"),
+        ]
+        .into_iter()
+        .find_map(|(is_broken, rule)| is_broken.then_some(rule))
     }
 
     /// The last accepted state and its ballot.
@@ -55,7 +149,7 @@ impl Node {
     /// The node promises nothing below this ballot, and accepts nothing at or below [`Self::accepted`] or the floor.
     fn bar(&self) -> Ballot {
         let of_record = |record: &Record| record.promised.max(record.accepted);
-        self.record.as_ref().map_or(self.floor, of_record)
+        self.record.as_ref().map_or(self.floor, of_record).max(self.rules().bar)
     }
 
     fn broken_by(&self, after: &Self, reply: &Reply) -> Option<String> {
@@ -76,5 +170,30 @@ impl Node {
             }
             _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use register::ring::Look;
+
+    use super::*;
+    use crate::ring_change::RingStep;
+
+    #[test]
+    fn a_document_or_a_bar_that_falls_is_noticed() {
+        let copying = documents::successor(&documents::first(), RingStep::Begin([1, 2, 3]), &Look::default()).unwrap();
+        let joint = copying.join().unwrap();
+        let settled = joint.complete(&Look::default()).unwrap();
+        let unbarred = Document {
+            number: 5,
+            bar: Ballot::ZERO,
+            ..settled.clone()
+        };
+        let [joint, settled, unbarred] =
+            [joint, settled, unbarred].map(|document| Node::default().told(1, &Arc::new(document)).unwrap());
+        assert_eq!(joint.broken_by_adoption(&settled), None);
+        assert!(settled.broken_by_adoption(&joint).unwrap().contains("older document"));
+        assert!(settled.broken_by_adoption(&unbarred).unwrap().contains("bar fell"));
     }
 }

@@ -1,14 +1,16 @@
-//! Processes: the real state machine of an operation, a hand-over or a collection, with its timers.
+//! Processes: the real state machine of an operation or a chore, with its timers.
 
 use register::change::Command;
 use register::collect::{Collect, may_be_collected};
 use register::errand::{self, Ended, Errand};
 use register::handover::HandOver;
 use register::proposer::memory::MemoryLimits;
-use register::proposer::{Action, Consistency, Coordinator, Event, Limits, Members, Operation, Outcome, Retry};
-use register::{Ballot, Key, Reply, Request, RequestId, State};
+use register::proposer::{Action, Consistency, Coordinator, Event, Limits, Operation, Outcome, Retry};
+use register::ring::CopyKey;
+use register::{Ballot, Reply, Request, RequestId, State};
 
 use crate::configuration::{HOMES, NODES, SPARE};
+use crate::documents::{Placement, key};
 use crate::fingerprint::Fingerprint;
 
 /// The lengths only serve to tell an operation's timers apart. Nothing ever waits for them.
@@ -20,11 +22,6 @@ const LIMITS: Limits = Limits {
 };
 /// How far ahead of its own clock a coordinator follows another clock, in milliseconds.
 const MAX_SKEW_MS: u64 = 500;
-
-/// The only key.
-pub(crate) fn key() -> Key {
-    Key::data("k")
-}
 
 /// The coordinator with this number (from 0), before it has done anything.
 pub(crate) fn coordinator(number: usize, reserve: bool) -> Coordinator {
@@ -71,6 +68,10 @@ pub(crate) struct Running {
     machine: Machine,
     /// Which machine of the process this is, counted from 1.
     pub(crate) life: u8,
+    /// The number of the ring document under which it sends.
+    pub(crate) document: u8,
+    /// The node of each rank.
+    pub(crate) nodes: Vec<usize>,
     /// The proposer's number for each armed timer.
     timers: [Option<u32>; Timer::ALL.len()],
     /// Number of rounds begun.
@@ -83,21 +84,33 @@ enum Machine {
     Operation(Box<Operation>),
     HandOver(HandOver),
     Collect(Collect),
+    Copy(CopyKey),
 }
 
 /// An event for a process.
 #[derive(Debug, Clone)]
 pub(crate) enum ProcessEvent {
     Start,
-    Reply { round: u32, rank: usize, reply: Reply },
-    NotDelivered { round: u32, rank: usize },
+    Reply {
+        round: u32,
+        rank: usize,
+        reply: Reply,
+    },
+    NotDelivered {
+        round: u32,
+        rank: usize,
+    },
     Timer(Timer),
+    /// An operation goes on under a newer document.
+    Move(Placement),
+    /// It does so with the list that it had, which is a mistake.
+    Cross(u8),
 }
 
 /// What a process wants to do after an event.
 #[derive(Debug, Default)]
 pub(crate) struct ProcessOutput {
-    /// Round, node, request.
+    /// Round, rank, request.
     pub(crate) sends: Vec<(u32, usize, Request)>,
     pub(crate) outcome: Option<Outcome>,
     /// Set when a chore ends. True if an operation has to settle the key next.
@@ -122,42 +135,50 @@ impl ProcessOutput {
 }
 
 impl Running {
-    fn new(machine: Machine, life: u8) -> Self {
+    fn new(machine: Machine, life: u8, document: u8, nodes: &[usize]) -> Self {
         Self {
             machine,
             life,
+            document,
+            nodes: nodes.to_vec(),
             timers: [None; Timer::ALL.len()],
             rounds: 0,
             last_round: 0,
         }
     }
 
-    pub(crate) fn operation(command: Command, request: RequestId) -> Self {
+    pub(crate) fn operation(command: Command, request: RequestId, at: &Placement) -> Self {
         let retry = Retry::Never(request);
-        let operation = Operation::new(key(), command, retry, Consistency::Quorum, members(), true);
-        Self::new(Machine::Operation(Box::new(operation)), 1)
+        let operation = Operation::new(key(), command, retry, Consistency::Quorum, at.members(), true);
+        Self::new(Machine::Operation(Box::new(operation)), 1, at.document, &at.nodes)
     }
 
-    pub(crate) fn settle(request: RequestId) -> Self {
-        let operation = Operation::settle(key(), request, members());
-        Self::new(Machine::Operation(Box::new(operation)), 2)
+    pub(crate) fn settle(request: RequestId, at: &Placement) -> Self {
+        let operation = Operation::settle(key(), request, at.members());
+        Self::new(Machine::Operation(Box::new(operation)), 2, at.document, &at.nodes)
     }
 
-    /// Hands over the record of the spare.
-    pub(crate) fn hand_over(ballot: Ballot, state: State) -> Self {
-        Self::new(Machine::HandOver(HandOver::new(ballot, state, HOMES, SPARE, NODES)), 1)
+    /// Hands over the record of the spare of the settled ring.
+    pub(crate) fn hand_over(ballot: Ballot, state: State, at: &Placement) -> Self {
+        let machine = Machine::HandOver(HandOver::new(ballot, state, HOMES, SPARE, NODES));
+        Self::new(machine, 1, at.document, &at.settled)
     }
 
-    /// Collects a tombstone, if this state is one that may be collected.
-    pub(crate) fn collect(ballot: Ballot, state: State) -> Option<Self> {
-        may_be_collected(&key(), ballot, &state)
-            .then(|| Self::new(Machine::Collect(Collect::new(ballot, state, NODES)), 1))
+    /// Collects a tombstone from the settled ring, if this state is one that may be collected.
+    pub(crate) fn collect(ballot: Ballot, state: State, at: &Placement) -> Option<Self> {
+        let machine = may_be_collected(&key(), ballot, &state).then(|| Collect::new(ballot, state, NODES))?;
+        Some(Self::new(Machine::Collect(machine), 1, at.document, &at.settled))
     }
 
-    /// Whether the process is told when a node is down. Only operations are. For a chore, a failure is the same as a missing answer: the
-    /// chore ends without effect.
+    /// Copies the key to its future homes.
+    pub(crate) fn copy(at: &Placement) -> Self {
+        Self::new(Machine::Copy(CopyKey::new(at.lists.clone())), 1, at.document, &at.nodes)
+    }
+
+    /// Whether the process is told when a node is down. For a hand-over and a collection, a failure is the same as a missing answer: they
+    /// end without effect.
     pub(crate) fn is_told_of_failures(&self) -> bool {
-        matches!(self.machine, Machine::Operation(_))
+        matches!(self.machine, Machine::Operation(_) | Machine::Copy(_))
     }
 
     pub(crate) fn has_armed(&self, timer: Timer) -> bool {
@@ -185,6 +206,11 @@ impl Running {
                 Some(timer) => Event::Wake { timer },
                 None => return output,
             },
+            ProcessEvent::Move(to) => return self.move_to(coordinator, now_ms, &to),
+            ProcessEvent::Cross(document) => {
+                self.document = document;
+                return output;
+            }
         };
         match &mut self.machine {
             Machine::Operation(operation) => {
@@ -193,6 +219,19 @@ impl Running {
             }
             Machine::HandOver(machine) => output.note_chore(machine.handle(event)),
             Machine::Collect(machine) => output.note_chore(machine.handle(event)),
+            Machine::Copy(machine) => output.note_chore(machine.handle(event)),
+        }
+        output.rounds = self.rounds;
+        output
+    }
+
+    fn move_to(&mut self, coordinator: &mut Coordinator, now_ms: u64, to: &Placement) -> ProcessOutput {
+        let mut output = ProcessOutput::default();
+        if let Machine::Operation(operation) = &mut self.machine {
+            let actions = operation.move_to(coordinator, now_ms, to.members());
+            self.document = to.document;
+            self.nodes.clone_from(&to.nodes);
+            self.note_actions(actions, &mut output);
         }
         output.rounds = self.rounds;
         output
@@ -221,13 +260,5 @@ impl Running {
                 Action::Done(outcome) => output.outcome = Some(outcome),
             }
         }
-    }
-}
-
-pub(crate) fn members() -> Members {
-    Members {
-        lists: register::Lists::one(HOMES, NODES),
-        names: (0..NODES).map(|rank| format!("n{rank}").into()).collect(),
-        suspected: vec![false; NODES],
     }
 }

@@ -8,6 +8,7 @@ use register::teeth::{Tooth, bite_with};
 use crate::configuration::Configuration;
 use crate::engine::Engine;
 use crate::fingerprint::FingerprintSet;
+use crate::mistake::Mistake;
 use crate::start;
 use crate::story;
 use crate::world::{MAX_WORDS, Successors, Transition, World};
@@ -57,11 +58,23 @@ pub struct Report {
 /// If the parts of the plan do not fit together; see [`Configuration::validate`].
 #[must_use]
 pub fn explore(plan: &Configuration, tooth: Option<Tooth>, most_states: u64) -> Report {
+    explore_with(plan, tooth.map(Mistake::Tooth), most_states)
+}
+
+/// Like [`explore`], for any kind of mistake.
+///
+/// # Panics
+/// If the parts of the plan do not fit together; see [`Configuration::validate`].
+#[must_use]
+pub fn explore_with(plan: &Configuration, mistake: Option<Mistake>, most_states: u64) -> Report {
     if let Err(error) = plan.validate() {
         panic!("{plan}: {error}");
     }
-    bite_with(tooth);
-    let report = Search::new(plan).run(most_states);
+    bite_with(match mistake {
+        Some(Mistake::Tooth(tooth)) => Some(tooth),
+        _ => None,
+    });
+    let report = Search::new(plan, mistake).run(most_states);
     bite_with(None);
     report
 }
@@ -81,8 +94,8 @@ struct Search<'a> {
 type Frontier = Vec<u32>;
 
 impl<'a> Search<'a> {
-    fn new(plan: &'a Configuration) -> Self {
-        let mut engine = Engine::new(plan);
+    fn new(plan: &'a Configuration, mistake: Option<Mistake>) -> Self {
+        let mut engine = Engine::new(plan, mistake);
         let first = start::world(&mut engine);
         Self {
             engine,

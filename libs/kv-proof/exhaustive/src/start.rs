@@ -1,14 +1,19 @@
 //! The first world. Values that exist at the start were written by the real state machines too.
 
-use register::RequestId;
+use register::maintenance::{self, Ended, Maintenance};
 use register::proposer::{Action, memory::MemoryLimits};
 use register::proposer::{Consistency, Coordinator, Event, Operation, Outcome, Retry};
+use register::ring::CopyKey;
+use register::{Ballot, HlcTime, RequestId};
 
-use crate::configuration::{FIRST_VALUE, NODES, Start, Verb};
+use crate::configuration::{FIRST_VALUE, MAX_NODES, Start};
+use crate::documents::{self, Placement, key};
 use crate::engine::{EPOCH_MS, Engine};
 use crate::history::History;
 use crate::node::Node;
-use crate::process::{self, key, members};
+use crate::process;
+use crate::ring_change::RingStep;
+use crate::verb::Verb;
 use crate::world::World;
 
 /// How long before the start the first value was written, in milliseconds.
@@ -17,10 +22,23 @@ const AGO_MS: u64 = 1_000;
 const WRITER: u64 = 9;
 
 pub(crate) fn world(engine: &mut Engine<'_>) -> World {
-    let nodes = match engine.plan.start {
+    let mut nodes = match engine.plan.start {
         Start::Empty => Default::default(),
         Start::Holding { tombstone, without } => written(tombstone, without),
     };
+    let ring = &engine.plan.ring;
+    for node in &mut nodes {
+        if ring.high_floors {
+            node.floor = Ballot {
+                time: HlcTime::from_unix_ms(EPOCH_MS - AGO_MS / 2),
+                incarnation: WRITER,
+            };
+        }
+        if ring.steps.contains(&RingStep::Complete) {
+            let accepted = node.accepted().map_or(Ballot::ZERO, |(ballot, _)| ballot);
+            node.clock = Some(accepted.max(node.floor).time);
+        }
+    }
     let nodes = nodes.map(|node| engine.node(node));
     let reserve = engine.plan.reserve;
     let coordinators = 0..engine.plan.clocks_ahead_ms.len();
@@ -28,21 +46,68 @@ pub(crate) fn world(engine: &mut Engine<'_>) -> World {
         .map(|number| engine.coordinators.number(process::coordinator(number, reserve)))
         .collect();
     let history = engine.judged_number(History::default());
-    World::new(nodes, &coordinators, history)
+    let mut world = World::new(nodes, &coordinators, history, engine.first_mover());
+    for document in 2..=engine.plan.ring.starts_under {
+        enter(engine, &mut world, document);
+    }
+    world
+}
+
+/// Brings the nodes that are awake under the next document, without a fault.
+fn enter(engine: &mut Engine<'_>, world: &mut World, document: u8) {
+    let ring = &engine.plan.ring;
+    let awake = (0..ring.nodes()).filter(|node| document == 2 || ring.asleep != Some(*node));
+    for node in awake.clone() {
+        if engine.newest(world.mover) < document {
+            world.mover = engine.looked(world.mover, node, world.nodes[node]);
+        }
+    }
+    assert!(
+        engine.newest(world.mover) >= document,
+        "the key does not pass the look before document {document}"
+    );
+    for node in awake {
+        world.nodes[node] = engine
+            .told(world, node, document)
+            .expect("a node takes the next document");
+    }
+    let placement = engine.placement(document).clone();
+    if placement.lists.is_changing() && !placement.lists.is_joint() {
+        copy(engine, world, &placement);
+    }
+}
+
+/// Copies the key to its future homes.
+fn copy(engine: &mut Engine<'_>, world: &mut World, at: &Placement) {
+    let mut job = CopyKey::new(at.lists.clone());
+    let mut actions = job.handle(Event::Start);
+    while let Some(action) = actions.pop() {
+        match action {
+            maintenance::Action::End(ended) => assert_eq!(ended, Ended::Done(true), "a quorum holds the first value"),
+            maintenance::Action::Send { round, rank, request } => {
+                let node = &mut world.nodes[at.nodes[rank]];
+                let asked = engine.nodes.thing(*node).ask(&request);
+                *node = engine.node(asked.node);
+                let reply = asked.reply;
+                actions.extend(job.handle(Event::Reply { round, rank, reply }));
+            }
+        }
+    }
 }
 
 /// The nodes after a put (or delete) that did not reach one of them.
-fn written(tombstone: bool, without: usize) -> [Node; NODES] {
+fn written(tombstone: bool, without: usize) -> [Node; MAX_NODES] {
     let verb = if tombstone {
         Verb::Delete
     } else {
         Verb::Put(FIRST_VALUE)
     };
     let retry = Retry::Never(RequestId(WRITER));
-    let mut operation = Operation::new(key(), verb.command(), retry, Consistency::Quorum, members(), true);
+    let members = Placement::under(&documents::first()).members();
+    let mut operation = Operation::new(key(), verb.command(), retry, Consistency::Quorum, members, true);
     let limits = process::coordinator(0, false).limits;
     let mut writer = Coordinator::new(WRITER, 0, limits, 0).with_memory(MemoryLimits::NONE);
-    let mut nodes: [Node; NODES] = Default::default();
+    let mut nodes: [Node; MAX_NODES] = Default::default();
     let mut actions = operation.handle(&mut writer, EPOCH_MS - AGO_MS, Event::Start);
     while !actions.is_empty() {
         let mut more = Vec::new();
@@ -83,13 +148,14 @@ fn written(tombstone: bool, without: usize) -> [Node; NODES] {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::configuration::NODES;
 
     #[test]
     fn the_two_that_answered_hold_it() {
         for without in 0..NODES {
             let holds = written(false, without).map(|node| node.accepted().is_some());
             for (rank, holds) in holds.into_iter().enumerate() {
-                assert_eq!(holds, rank != without, "n{rank} without n{without}");
+                assert_eq!(holds, rank < NODES && rank != without, "n{rank} without n{without}");
             }
         }
     }

@@ -10,6 +10,8 @@ use crate::message::{Body, Message, NOBODY};
 use crate::process::Timer;
 use crate::world::{Successors, Transition, World};
 
+const REJECTED: &str = "rejected, for the node has a newer document";
+
 /// Describes the path that starts at the first world.
 pub(crate) fn describe(engine: &mut Engine<'_>, first: &World, path: &[Transition]) -> Vec<String> {
     let mut world = *first;
@@ -20,14 +22,19 @@ pub(crate) fn describe(engine: &mut Engine<'_>, first: &World, path: &[Transitio
             let done = reaction(engine, &world, place, input);
             let _ = write!(line, "{done}");
         }
-        lines.push(line);
         let mut next = Successors::default();
         // The last transition is the violation, so no world comes after it.
         let reached = engine.next(&world, &mut next);
         match next.worlds.iter().find(|(other, _)| other == transition) {
-            Some((_, after)) => world = *after,
+            Some((_, after)) => {
+                if engine.newest(after.mover) > engine.newest(world.mover) {
+                    line.push_str("; the change is completed");
+                }
+                world = *after;
+            }
             None => debug_assert!(reached.is_err(), "what happened once happens again"),
         }
+        lines.push(line);
     }
     lines
 }
@@ -41,9 +48,24 @@ fn what(engine: &mut Engine<'_>, world: &World, transition: Transition) -> Strin
                 format!("{text}{} reaches its deadline; ", name(engine, *other))
             });
             let called = name(engine, place.into());
-            format!("{deadlines}{called} is called at c{}", planned.coordinator + 1)
+            format!(
+                "{deadlines}{called} is called at c{}{}",
+                planned.coordinator + 1,
+                under(engine, planned.document)
+            )
         }
-        Transition::Begin(place, rank) => format!("{} begins with what n{rank} holds", name(engine, place.into())),
+        Transition::Begin(place, Some(node)) => {
+            format!("{} begins with what n{node} holds", name(engine, place.into()))
+        }
+        Transition::Begin(place, None) => format!("{} begins", name(engine, place.into())),
+        Transition::Adopts(node, document) => format!("n{node} takes document {document}"),
+        Transition::Looks(node) => format!(
+            "the mover looks at n{node}{}",
+            under(engine, engine.newest(world.mover))
+        ),
+        Transition::Moves(place, document) => {
+            format!("{} goes on{}", name(engine, place.into()), under(engine, document))
+        }
         Transition::Deliver(message) => delivery(engine, world, message, ""),
         Transition::DeliverAndKeep(message) => delivery(engine, world, message, " (a copy of it is still on its way)"),
         Transition::DeliverCopy(message) => {
@@ -54,7 +76,7 @@ fn what(engine: &mut Engine<'_>, world: &World, transition: Transition) -> Strin
             let message = engine.messages.thing(message).clone();
             format!(
                 "n{} is down for {} of {}",
-                message.rank,
+                message.node,
                 body(&message),
                 name(engine, message.from)
             )
@@ -76,13 +98,29 @@ fn delivery(engine: &mut Engine<'_>, world: &World, number: u32, remark: &str) -
     let message = engine.messages.thing(number).clone();
     let from = name(engine, message.from);
     match &message.body {
-        Body::Reply(_) => format!("{from} hears from n{}: {}", message.rank, body(&message)),
+        Body::Reply(_) | Body::Rejected => format!("{from} hears from n{}: {}", message.node, body(&message)),
         Body::Request(request) => {
-            let done = engine.nodes.thing(world.nodes[message.rank]).ask(request);
-            let answer = reply(&done.reply);
-            format!("n{} takes {} of {from}{remark}: {answer}", message.rank, body(&message))
+            let answer = match engine.receiver(world, number) {
+                Ok(node) if engine.rejects(node, &message) => REJECTED.to_owned(),
+                Ok(node) => reply(&engine.nodes.thing(node).ask(request).reply),
+                Err(rule) => rule,
+            };
+            let under = under(engine, message.document);
+            format!(
+                "n{} takes {} of {from}{under}{remark}: {answer}",
+                message.node,
+                body(&message)
+            )
         }
     }
+}
+
+/// Names the document, unless there is only one.
+fn under(engine: &Engine<'_>, document: u8) -> String {
+    if engine.plan.ring.steps.is_empty() {
+        return String::new();
+    }
+    format!(" under document {document}")
 }
 
 /// The process that takes a step in this transition, and the input of the step.
@@ -90,13 +128,17 @@ fn step_of(engine: &mut Engine<'_>, world: &World, transition: Transition) -> Op
     let from = |message: u32| engine.messages.thing(message).from;
     match transition {
         Transition::Call(place) => Some((place.into(), Input::Call)),
-        Transition::Begin(place, rank) => Some((place.into(), Input::Begin(world.nodes[usize::from(rank)]))),
+        Transition::Begin(place, node) => {
+            let record = node.map(|node| world.nodes[usize::from(node)]);
+            Some((place.into(), Input::Begin(record)))
+        }
+        Transition::Moves(place, document) => Some((place.into(), Input::Move(document))),
         Transition::Deliver(message) if !engine.messages.thing(message).is_request() => {
             Some((from(message), Input::Reply(message)))
         }
         Transition::Deliver(message) | Transition::DeliverAndKeep(message) if engine.plan.prompt_answers => {
-            let (from, rank) = (from(message), engine.messages.thing(message).rank);
-            let answer = engine.ask(world.nodes[rank], message).answer?;
+            let (from, receiver) = (from(message), engine.receiver(world, message).ok()?);
+            let answer = engine.ask(receiver, message).answer?;
             let heard = engine.awaits(world.processes[from], answer);
             heard.then_some((from, Input::Reply(answer)))
         }
@@ -120,15 +162,15 @@ fn reaction(engine: &mut Engine<'_>, world: &World, place: usize, input: Input) 
     let mut asked: Vec<(String, Vec<String>)> = Vec::new();
     for message in &step.sent {
         let message = engine.messages.thing(*message);
-        let to = format!("n{}", message.rank);
+        let to = format!("n{}", message.node);
         let what = body(message);
         match asked.iter_mut().find(|(other, _)| *other == what) {
-            Some((_, ranks)) => ranks.push(to),
+            Some((_, nodes)) => nodes.push(to),
             None => asked.push((what, vec![to])),
         }
     }
-    for (what, ranks) in asked {
-        let _ = write!(text, "; sends {what} to {}", ranks.join(", "));
+    for (what, nodes) in asked {
+        let _ = write!(text, "; sends {what} to {}", nodes.join(", "));
     }
     if let Some(told) = &step.answer {
         let _ = write!(text, "; the client is told: {told}");
@@ -145,7 +187,7 @@ fn name(engine: &Engine<'_>, place: usize) -> String {
     let operations = &engine.plan.operations;
     match operations.get(place) {
         Some(planned) => format!("#{} ({})", place + 1, planned.verb),
-        None => format!("{:?}", engine.plan.chores[place - operations.len()]),
+        None => format!("{:?}", engine.plan.chores[place - operations.len()].chore),
     }
 }
 
@@ -153,6 +195,7 @@ fn body(message: &Message) -> String {
     match &message.body {
         Body::Request(request) => words::request(request, EPOCH_MS, |state| value(state).to_owned()),
         Body::Reply(answer) => reply(answer),
+        Body::Rejected => REJECTED.to_owned(),
     }
 }
 

@@ -3,4 +3,5 @@
 mod plans;
 mod protocol;
 mod reductions;
+mod ring;
 mod wrong;

@@ -9,7 +9,7 @@ use crate::plans::{HELD, HINTED, collections, ending, hand_overs, pairs, reservi
 
 const MOST_STATES: u64 = 60_000_000;
 
-fn is_right(plan: &Configuration) -> Report {
+pub(crate) fn is_right(plan: &Configuration) -> Report {
     let report = explore(plan, None, MOST_STATES);
     if let Some(wrong) = &report.wrong {
         panic!("{plan}\n{wrong}");
@@ -62,7 +62,7 @@ fn two_rounds_of_anything() {
 
 /// The larger set: `cargo test --release -p exhaustive -- --ignored --nocapture larger`. `docs/kv-protocol.md` has a summary of the
 /// results.
-fn larger(plans: &[Configuration]) {
+pub(crate) fn larger(plans: &[Configuration]) {
     let mut out = std::io::stdout();
     for plan in plans {
         let begun = Instant::now();

@@ -1,0 +1,188 @@
+//! The mover, who writes the ring documents, and the transitions by which nodes and operations learn of them.
+
+use std::sync::Arc;
+
+use register::Ballot;
+use register::ring::{Document, Look};
+
+use crate::configuration::MAX_NODES;
+use crate::documents;
+use crate::engine::{ENDED, Engine, Input};
+use crate::process::Process;
+use crate::ring_change::RingStep;
+use crate::transitions::{Changes, StepResult, small};
+use crate::world::{Successors, Transition, World, WrongTransition};
+
+/// The documents written so far, and what the look under the last one has seen.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Mover {
+    /// By their numbers in the engine, from document 1 on.
+    written: Vec<u32>,
+    look: Look,
+    /// The accepted ballot that each node has shown last.
+    shown: [Option<Ballot>; MAX_NODES],
+}
+
+impl Engine<'_> {
+    /// The mover at the start.
+    pub(crate) fn first_mover(&mut self) -> u32 {
+        let first = self.documents.number(Arc::new(documents::first()));
+        let mover = Mover {
+            written: vec![first],
+            ..Mover::default()
+        };
+        self.write_documents(mover, false)
+    }
+
+    /// The number of the last document that the mover has written.
+    pub(crate) fn newest(&self, mover: u32) -> u8 {
+        small(self.movers.thing(mover).written.len())
+    }
+
+    fn document(&self, mover: &Mover, number: usize) -> &Arc<Document> {
+        self.documents.thing(mover.written[number - 1])
+    }
+
+    /// Writes every document that may be written by now. `has_passed` says that the key has passed the look under the newest one.
+    fn write_documents(&mut self, mut mover: Mover, mut has_passed: bool) -> u32 {
+        while let Some(step) = self.plan.ring.steps.get(mover.written.len() - 1) {
+            if *step == RingStep::Complete && !std::mem::take(&mut has_passed) {
+                break;
+            }
+            let next = documents::successor(self.document(&mover, mover.written.len()), *step, &mover.look);
+            let next = next.expect("the steps were validated");
+            mover.written.push(self.documents.number(Arc::new(next)));
+            (mover.look, mover.shown) = Default::default();
+        }
+        self.movers.number(mover)
+    }
+
+    /// Whether the mover waits for the key to pass the look. Nothing else holds it up.
+    pub(crate) fn is_looking(&self, mover: u32) -> bool {
+        usize::from(self.newest(mover)) <= self.plan.ring.steps.len()
+    }
+
+    /// Whether the look under this document has heard enough nodes, and still has not found the key alike on them.
+    pub(crate) fn has_to_carry(&self, mover: u32, document: u8) -> bool {
+        let placement = self.placement(document);
+        let look = &self.movers.thing(mover).look;
+        self.is_looking(mover) && self.newest(mover) == document && look.covers(&placement.lists, &placement.nodes)
+    }
+
+    /// The mover after an operation under this document has brought the key to both quorums.
+    pub(crate) fn carried(&mut self, mover: u32, document: u8) -> u32 {
+        if !self.has_to_carry(mover, document) {
+            return mover;
+        }
+        if let Some(after) = self.after_carrying.get(&mover) {
+            return *after;
+        }
+        let after = self.write_documents(self.movers.thing(mover).clone(), true);
+        self.after_carrying.insert(mover, after);
+        after
+    }
+
+    /// The mover after it has looked at node `index`, whose form is `node`. Only the first look at a node asks for its status, because a
+    /// status that is older than the ballot shown gives the lowest bar and floor.
+    pub(crate) fn looked(&mut self, mover: u32, index: usize, node: u32) -> u32 {
+        if let Some(after) = self.after_looking.get(&(mover, index, node)) {
+            return *after;
+        }
+        let (mut after, form) = (self.movers.thing(mover).clone(), self.nodes.thing(node));
+        let accepted = form.accepted().map_or(Ballot::ZERO, |(ballot, _)| ballot);
+        if after.shown[index].replace(accepted).is_none() {
+            after
+                .look
+                .hear(index, form.clock.unwrap_or_default(), &form.status(index));
+        }
+        let placement = self.placement(self.newest(mover));
+        let is_alike = after
+            .look
+            .is_alike(&placement.lists, &placement.nodes, |index| after.shown[index]);
+        let after = self.write_documents(after, is_alike);
+        self.after_looking.insert((mover, index, node), after);
+        after
+    }
+
+    /// The form of node `index` after it was told the document of this number.
+    ///
+    /// # Errors
+    /// The rule that the node violates.
+    pub(crate) fn told(&mut self, world: &World, index: usize, number: u8) -> Result<u32, String> {
+        let node = world.nodes[index];
+        if number == 1 {
+            return Ok(node);
+        }
+        let document = self.movers.thing(world.mover).written[usize::from(number) - 1];
+        if let Some(after) = self.after_telling.get(&(node, index, document)) {
+            return Ok(*after);
+        }
+        let before = self.nodes.thing(node);
+        let after = before.told(index, self.documents.thing(document))?;
+        if let Some(broken) = before.broken_by_adoption(&after).filter(|_| self.plan.judge_nodes) {
+            return Err(broken.to_owned());
+        }
+        let after = self.node(after);
+        self.after_telling.insert((node, index, document), after);
+        Ok(after)
+    }
+
+    /// The transitions of the ring: a node takes a document, or the mover looks at a node.
+    pub(crate) fn change_ring(&mut self, world: &World, next: &mut Successors) -> Result<(), WrongTransition> {
+        let newest = self.newest(world.mover);
+        if !self.plan.ring.lazy_nodes {
+            // Older documents are told too: a node must not take them.
+            for (index, number) in (0..self.plan.ring.nodes()).flat_map(|node| (2..=newest).map(move |n| (node, n))) {
+                let transition = Transition::Adopts(small(index), number);
+                let mut after = *world;
+                after.nodes[index] = self.told(world, index, number).map_err(|rule| (transition, rule))?;
+                if after.nodes[index] != world.nodes[index] {
+                    self.reach(transition, StepResult::To(after), Changes::node(index), next);
+                }
+            }
+        }
+        let mut chores = self
+            .plan
+            .chores
+            .iter()
+            .zip(&world.processes[self.plan.operations.len()..]);
+        let waits = self.plan.ring.looks_after_chores
+            && chores.any(|(planned, process)| planned.document < newest && *process != ENDED);
+        if waits || !self.is_looking(world.mover) {
+            return Ok(());
+        }
+        for rank in 0..self.placement(newest).nodes.len() {
+            let index = self.placement(newest).nodes[rank];
+            let transition = Transition::Looks(small(index));
+            let mut after = *world;
+            after.nodes[index] = self.told(world, index, newest).map_err(|rule| (transition, rule))?;
+            after.mover = self.looked(world.mover, index, after.nodes[index]);
+            if after.mover != world.mover {
+                self.reach(transition, StepResult::To(after), Changes::node(index), next);
+            }
+        }
+        Ok(())
+    }
+
+    /// The transitions by which the coordinator of a running operation learns of a newer document.
+    pub(crate) fn move_operation(
+        &mut self,
+        world: &World,
+        place: usize,
+        next: &mut Successors,
+    ) -> Result<(), WrongTransition> {
+        let (plan, newest) = (self.plan, self.newest(world.mover));
+        let (Some(planned), Process::Running(running)) =
+            (plan.operations.get(place), self.processes.thing(world.processes[place]))
+        else {
+            return Ok(());
+        };
+        let newer = running.document + 1..=newest;
+        for &number in planned.moves_to.iter().filter(|number| newer.contains(number)) {
+            let transition = Transition::Moves(small(place), number);
+            let result = self.go_on(world, place, Input::Move(number), transition)?;
+            self.reach(transition, result, Changes::place(place), next);
+        }
+        Ok(())
+    }
+}
