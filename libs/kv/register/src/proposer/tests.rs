@@ -1,6 +1,7 @@
 //! Operations against three acceptors, two of them homes: what each costs in rounds, and what the nodes hold afterwards.
 
 mod memory;
+mod moving;
 mod reads;
 mod retry;
 mod turns;
