@@ -117,13 +117,18 @@ pub fn adopt(
         // A name that has left may be given to another node.
         status.peers.retain(|peer| document.ring.member(&peer.name).is_some());
     }
+    let has_missed_a_ring = own_number < document.formed_from;
+    if has_missed_a_ring {
+        // A name may have left and come back meanwhile. The memory of its former node would make the present one look like a lost disk.
+        status.peers.clear();
+    }
     if document.has_member(name) {
         let others = document.peers.iter();
         let others = others.filter(|peer| peer.name != *name && document.has_member(&peer.name));
         status.peers = remember(&status.peers, &others.cloned().collect::<Vec<_>>());
         // It has missed a whole ring, and so cannot tell which of its records it should have dropped. A blank node that once voted is
         // refilled.
-        if own_number < document.formed_from && !bites(Tooth::SleeperVotes) {
+        if has_missed_a_ring && !bites(Tooth::SleeperVotes) {
             status.standing = Standing::Blank;
         }
     } else if place.is_none_or(Place::is_member) {

@@ -1,0 +1,150 @@
+//! How a coordinator advances a change, modelled on kvfront. It may propose whatever the protocol allows, however unwise: it joins before
+//! the keys are copied, and goes back for no reason.
+
+use std::rc::Rc;
+
+use register::change::{Answer, Command};
+use register::proposer::{Consistency, Operation, Outcome, Retry};
+use register::ring::{CopyKey, Document, Stage};
+use register::{RequestId, Standing};
+
+use super::look::Looking;
+use super::operator::Changes;
+use super::view::{NodeSet, View};
+use crate::front::{Owner, small_key};
+use crate::task::Task;
+use crate::world::{Trouble, World};
+
+/// A coordinator goes back to copying when the joint phase has lasted so many of its passes.
+const JOINT_PASSES_MAX: u32 = 12;
+/// Share of the passes in which a coordinator reads the next document's register when a node holds a proposal.
+const READS_PROPOSAL_PER_MILLE: u32 = 300;
+/// Where coordinators die: the share of those that do so between seeing a document chosen and telling anybody.
+const DIES_UNTOLD_PER_MILLE: u32 = 100;
+
+/// What an operation of a driver is for.
+#[derive(Debug)]
+pub(crate) enum Step {
+    /// Proposes this as the next document.
+    Propose(Box<Document>),
+    /// Reads the next document.
+    ReadSuccessor,
+    /// Carries a key over by a get.
+    Get,
+    /// Carries a key over by settling it.
+    Settle,
+}
+
+/// A coordinator's work under one document.
+#[derive(Debug, Default)]
+pub(crate) struct Driving {
+    passes: u32,
+    /// An operation on the next document's register is under way.
+    is_choosing: bool,
+    pub(super) look: Looking,
+}
+
+impl World<'_> {
+    /// Acts on the answers of a pass.
+    pub(super) fn drive(&mut self, front: usize) {
+        let Some(changes) = &self.kind.changes else { return };
+        let view = Rc::clone(self.view_of(front));
+        let following = &mut self.fronts[front].following;
+        following.driving.passes += 1;
+        let mut reports = following.reports.iter().flatten();
+        let is_proposed = reports.any(|report| report.has_proposal && report.document == view.id());
+        if is_proposed && self.rng.per_mille(READS_PROPOSAL_PER_MILLE) {
+            return self.choose_successor(front, Command::Get, Step::ReadSuccessor);
+        }
+        let next = match view.document.stage() {
+            Stage::Settled => self.requested_change(front, &view, changes),
+            _ if self.chance(changes.abandon_per_mille) => view.document.abandon(),
+            Stage::Copying => self.copy(front, &view, changes),
+            Stage::Joint => {
+                let is_overdue = self.fronts[front].following.driving.passes > JOINT_PASSES_MAX;
+                if is_overdue || self.chance(changes.abandon_per_mille) {
+                    view.document.copy_again()
+                } else {
+                    self.look(front, &view)
+                }
+            }
+        };
+        self.propose(front, next);
+    }
+
+    /// Copies some keys. Returns the joint document when it is time for it.
+    fn copy(&mut self, front: usize, view: &View, changes: &Changes) -> Option<Document> {
+        for (key, ranked) in view.keys.iter().enumerate() {
+            if !ranked.lists.future_homes().is_empty() && self.chance(changes.copy_per_mille) {
+                self.begin_soon(front, small_key(key), Task::Copy(CopyKey::new(ranked.lists.clone())));
+            }
+        }
+        let reports = &self.fronts[front].following.reports;
+        let votes = |node: usize| {
+            let report = reports[node].as_ref();
+            report.is_some_and(|report| report.document == view.id() && report.status.standing == Standing::Voting)
+        };
+        let is_ready = NodeSet(view.members.0 & !view.settled.0).iter().all(votes);
+        if is_ready && (self.calm || self.rng.per_mille(changes.join_per_mille)) {
+            view.document.join()
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn propose(&mut self, front: usize, next: Option<Document>) {
+        if let Some(next) = next {
+            self.choose_successor(front, next.proposal(), Step::Propose(Box::new(next)));
+        }
+    }
+
+    fn choose_successor(&mut self, front: usize, command: Command, step: Step) {
+        if !std::mem::replace(&mut self.fronts[front].following.driving.is_choosing, true) {
+            self.start_step(front, self.successor_slot(), command, step);
+        }
+    }
+
+    pub(super) fn start_step(&mut self, front: usize, key: usize, command: Command, step: Step) {
+        let (name, members) = (self.key_name(front, key), self.members(front, key));
+        let request = RequestId(u64::from(self.new_number()));
+        let operation = match step {
+            Step::Settle => Operation::settle(name, request, members),
+            _ => {
+                let retry = Retry::Never(request);
+                Operation::new(name, command, retry, Consistency::Quorum, members, self.plan.read_repair)
+            }
+        };
+        self.start_operation(front, small_key(key), operation, Owner::Driver(step));
+    }
+
+    /// An operation of a driver has ended. It lay wholly under the coordinator's present document.
+    pub(crate) fn step_ended(&mut self, front: usize, key: usize, step: Step, outcome: &Outcome) {
+        if matches!(step, Step::Get | Step::Settle) {
+            return self.carried(front, key, &step, outcome);
+        }
+        self.fronts[front].following.driving.is_choosing = false;
+        let Outcome::Answered { answer, .. } = outcome else {
+            return;
+        };
+        let chosen = match (answer, step) {
+            (Answer::Swapped { .. }, Step::Propose(own)) => Ok(*own),
+            (Answer::Absent, Step::ReadSuccessor) => return,
+            (Answer::Value { value, .. }, _) => Document::from_json(value).map_err(|error| error.to_string()),
+            (Answer::NotSwapped { current: Some(value), .. }, _) => {
+                Document::from_json(value).map_err(|error| error.to_string())
+            }
+            (other, _) => Err(format!("{other:?}")),
+        };
+        let id = match chosen {
+            Ok(document) => self.record_chosen(document),
+            Err(what) => return self.bad(Trouble::Absurd(format!("the next document is no document: {what}"))),
+        };
+        if self.plan.nemeses.has('r') && self.faults < self.limits.faults && self.chance(DIES_UNTOLD_PER_MILLE) {
+            self.faults += 1;
+            self.note_begun(format_args!("f{front} dies"));
+            self.restart_front(front);
+        } else {
+            self.announce(front, id);
+        }
+    }
+}

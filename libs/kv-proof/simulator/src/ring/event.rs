@@ -1,0 +1,92 @@
+//! The events of a ring that changes.
+
+use std::fmt;
+
+use register::membership::NodeStatus;
+use register::{Ballot, HlcTime};
+
+use super::view::DocumentId;
+use crate::event::Address;
+
+/// Something that was sent under a document.
+pub(crate) struct Under<T> {
+    pub(crate) document: DocumentId,
+    pub(crate) what: T,
+}
+
+impl<T: fmt::Debug> fmt::Debug for Under<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.what.fmt(f)?;
+        if self.document == DocumentId::FIRST {
+            return Ok(());
+        }
+        write!(f, " under {:?}", self.document)
+    }
+}
+
+/// What a coordinator asks a node about the ring.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Question {
+    /// Which document do you have? A `RingRequest` without an adoption.
+    Probe,
+    /// Take my document.
+    Adopt,
+    /// Which ballots have you accepted? This stands for the hash tree and the pages of its leaves.
+    Ballots,
+}
+
+/// A question on its way.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Asked {
+    pub(crate) question: Question,
+    pub(crate) front: u8,
+    pub(crate) start: u32,
+    /// The coordinator's pass that it belongs to.
+    pub(crate) pass: u32,
+    pub(crate) under: DocumentId,
+    pub(crate) clock: HlcTime,
+}
+
+/// What a node says of itself: a `RingReply`.
+#[derive(Debug)]
+pub(crate) struct Report {
+    pub(crate) document: DocumentId,
+    pub(crate) has_records: bool,
+    pub(crate) has_proposal: bool,
+    pub(crate) status: NodeStatus,
+}
+
+/// A node's answer to a question.
+#[derive(Debug)]
+pub(crate) struct Told {
+    pub(crate) node: u8,
+    pub(crate) asked: Asked,
+    pub(crate) clock: HlcTime,
+    pub(crate) report: Report,
+    /// For [`Question::Ballots`]: the accepted ballot of each key.
+    pub(crate) ballots: Vec<Ballot>,
+}
+
+/// An event at a node.
+#[derive(Debug)]
+pub(crate) enum AtNode {
+    /// A question arrives.
+    Ask(Box<Asked>),
+    /// It drops the records of its stale partitions.
+    Sweep,
+}
+
+/// An event at a coordinator.
+#[derive(Debug)]
+pub(crate) enum AtFront {
+    /// It asks all nodes about the ring.
+    Pass,
+    /// It evaluates their answers.
+    Decide,
+    /// An answer arrives.
+    Told(Box<Told>),
+    /// A node has rejected a message that was sent under another document than its own.
+    Rejected { node: u8 },
+    /// An operation notices that its coordinator has a newer document.
+    Move { to: Address },
+}

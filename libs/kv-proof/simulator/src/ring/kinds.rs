@@ -1,0 +1,356 @@
+//! The kinds of worlds whose ring changes.
+
+use register::proposer::Limits;
+
+use super::operator::Changes;
+use crate::kinds::Kind;
+use crate::tilt::{Burden, Sort, Tilt};
+use crate::work::Work;
+
+/// Any change, a few times a second.
+const ANY: Changes = Changes {
+    first_nodes: 3,
+    nodes: (3, 5),
+    rf: (2, 2),
+    leaving: (0, 3),
+    back_per_mille: 200,
+    pass_ms: 80,
+    begin_per_mille: 500,
+    copy_per_mille: 300,
+    join_per_mille: 500,
+    abandon_per_mille: 40,
+    sweep_ms: 100,
+};
+
+/// Changes that take a few hundredths of a second, so that a message or an operation can outlast them.
+const QUICK: Changes = Changes {
+    pass_ms: 10,
+    join_per_mille: 1_000,
+    abandon_per_mille: 10,
+    sweep_ms: 5,
+    ..ANY
+};
+
+/// Clients, faults and background work at the pace of [`ANY`].
+const PACE: Tilt = Tilt {
+    background_ms: Some(200),
+    think_ms: Some(40),
+    fault_pause_ms: Some(800),
+    fault_lasts_ms: Some(400),
+    ..Tilt::NONE
+};
+
+/// Rounds that are given up soon, on disks that are quick.
+const BRISK: Tilt = Tilt {
+    limits: Some(Limits {
+        deadline_ms: 2_000,
+        phase_ms: 60,
+        spare_after_ms: 10,
+        backoff_ms: 4,
+    }),
+    commit_ms: Some(1),
+    ..PACE
+};
+
+const RING: Kind = Kind {
+    name: "ring",
+    about: "nodes join, leave and are replaced under what users do, with any one or two nemeses",
+    nodes: 6,
+    keys: (2, 6),
+    fronts: (2, 4),
+    calls: (20, 60),
+    changes: Some(ANY),
+    tilt: PACE,
+    ..Kind::DEFAULT
+};
+
+/// Keys are created and deleted, and mostly read.
+const COME_AND_GO: Work = Work {
+    get: 55,
+    put: 15,
+    delete: 20,
+    cas: 10,
+    cas_version: 0,
+    ..Work::PLAIN
+};
+
+const fn lost(of: Sort, lost_per_mille: u32) -> Burden {
+    Burden {
+        lost_per_mille,
+        ..Burden::on(of)
+    }
+}
+
+/// All of them.
+pub(crate) const KINDS: &[Kind] = &[
+    RING,
+    Kind {
+        name: "ring-rf",
+        about: "the number of copies changes between 1 and 3, and the ring between 1 and 6 nodes",
+        nodes: 7,
+        changes: Some(Changes {
+            nodes: (1, 6),
+            rf: (1, 3),
+            leaving: (0, 1),
+            ..ANY
+        }),
+        ..RING
+    },
+    Kind {
+        name: "ring-work",
+        about: "fences, expiry, conditions and retries take turns while the ring changes",
+        keys: (1, 3),
+        calls: (15, 30),
+        work: Work {
+            write_if_per_mille: 200,
+            fence_per_mille: 300,
+            ttl_per_mille: 100,
+            retry_per_mille: 500,
+            ..Work::PLAIN
+        },
+        nemeses: "ludcpirsak",
+        turns: true,
+        ..RING
+    },
+    Kind {
+        name: "ring-locks",
+        about: "locks that end by themselves while the ring changes",
+        keys: (1, 2),
+        calls: (10, 25),
+        work: Work {
+            lock_per_mille: 1_000,
+            lock_ttl_ms: 3_000,
+            ..Work::PLAIN
+        },
+        nemeses: "ludcpirsk",
+        tilt: Tilt {
+            think_ms: Some(400),
+            ..PACE
+        },
+        changes: Some(Changes { pass_ms: 300, ..ANY }),
+        ..RING
+    },
+    Kind {
+        name: "ring-disks",
+        about: "disks are lost or go back in time in every phase of a change",
+        keys: (1, 4),
+        always: "wb",
+        nemeses: "ulrsck",
+        tilt: Tilt {
+            think_ms: Some(200),
+            fault_pause_ms: Some(1_500),
+            fault_lasts_ms: Some(100),
+            ..PACE
+        },
+        changes: Some(Changes {
+            rf: (2, 3),
+            pass_ms: 200,
+            ..ANY
+        }),
+        ..RING
+    },
+    Kind {
+        name: "ring-drivers",
+        about: "drivers die between any two steps, and often go back",
+        keys: (1, 3),
+        fronts: (2, 2),
+        calls: (15, 30),
+        always: "r",
+        nemeses: "lusic",
+        changes: Some(Changes {
+            abandon_per_mille: 150,
+            ..QUICK
+        }),
+        tilt: Tilt {
+            fault_pause_ms: Some(150),
+            fault_lasts_ms: Some(100),
+            ..BRISK
+        },
+        ..RING
+    },
+    Kind {
+        name: "ring-asleep",
+        about: "coordinators sleep through whole changes, in the middle of operations on keys that are deleted and collected meanwhile",
+        keys: (1, 2),
+        fronts: (4, 4),
+        clients: (4, 4),
+        calls: (10, 20),
+        work: COME_AND_GO,
+        always: "s",
+        nemeses: "ul",
+        changes: Some(Changes {
+            nodes: (3, 3),
+            leaving: (2, 3),
+            begin_per_mille: 200,
+            ..QUICK
+        }),
+        tilt: Tilt {
+            limits: Some(Limits {
+                deadline_ms: 8_000,
+                phase_ms: 60,
+                spare_after_ms: 10,
+                backoff_ms: 4,
+            }),
+            background_ms: Some(30),
+            commit_ms: Some(5),
+            fault_pause_ms: Some(200),
+            fault_lasts_ms: Some(800),
+            loyal_per_mille: Some(1_000),
+            ..PACE
+        },
+        ..RING
+    },
+    Kind {
+        name: "ring-absent",
+        about: "a node is away while its keys move to other nodes, are deleted there, and move back",
+        keys: (4, 8),
+        clients: (2, 3),
+        calls: (15, 30),
+        work: COME_AND_GO,
+        always: "c",
+        nemeses: "u",
+        changes: Some(Changes {
+            nodes: (5, 6),
+            leaving: (0, 0),
+            back_per_mille: 1_000,
+            pass_ms: 40,
+            begin_per_mille: 200,
+            ..QUICK
+        }),
+        tilt: Tilt {
+            background_ms: Some(60),
+            think_ms: Some(150),
+            fault_pause_ms: Some(200),
+            fault_lasts_ms: Some(2_000),
+            ..BRISK
+        },
+        ..RING
+    },
+    Kind {
+        name: "ring-gaps",
+        about: "copies and changes miss some nodes, so that keys reach the next ring on a bare quorum or not at all",
+        keys: (3, 8),
+        clients: (2, 4),
+        calls: (10, 25),
+        work: COME_AND_GO,
+        always: "",
+        nemeses: "uic",
+        changes: Some(Changes {
+            nodes: (3, 4),
+            leaving: (1, 2),
+            pass_ms: 30,
+            join_per_mille: 300,
+            ..QUICK
+        }),
+        tilt: Tilt {
+            requests: &[
+                lost(Sort::Copy, 500),
+                lost(Sort::Accept, 200),
+                lost(Sort::Read, 100),
+                lost(Sort::Prepare, 100),
+            ],
+            background_ms: Some(40),
+            think_ms: Some(60),
+            ..BRISK
+        },
+        ..RING
+    },
+    Kind {
+        name: "ring-promises",
+        about: "swaps that one node takes are given up, and the ring changes before another coordinator uses its reserved ballot",
+        keys: (3, 6),
+        fronts: (3, 3),
+        clients: (3, 3),
+        calls: (20, 40),
+        work: Work {
+            get: 30,
+            put: 0,
+            delete: 0,
+            cas: 70,
+            cas_version: 0,
+            ..Work::PLAIN
+        },
+        always: "",
+        nemeses: "u",
+        changes: Some(Changes {
+            nodes: (3, 3),
+            leaving: (2, 2),
+            copy_per_mille: 1_000,
+            ..QUICK
+        }),
+        tilt: Tilt {
+            requests: &[lost(Sort::Accept, 250)],
+            limits: Some(Limits {
+                deadline_ms: 25,
+                phase_ms: 25,
+                spare_after_ms: 8,
+                backoff_ms: 4,
+            }),
+            background_ms: Some(2_000),
+            think_ms: Some(100),
+            loyal_per_mille: Some(1_000),
+            ..BRISK
+        },
+        ..RING
+    },
+    Kind {
+        name: "ring-hints",
+        about: "a spare is about to become a home: it takes hints and late copies, while reads wait for it",
+        nodes: 3,
+        keys: (1, 2),
+        clients: (2, 4),
+        calls: (10, 25),
+        work: Work {
+            get: 60,
+            put: 40,
+            delete: 0,
+            cas: 0,
+            cas_version: 0,
+            ..Work::PLAIN
+        },
+        always: "",
+        nemeses: "u",
+        changes: Some(Changes {
+            nodes: (3, 3),
+            rf: (3, 3),
+            leaving: (0, 0),
+            back_per_mille: 1_000,
+            copy_per_mille: 20,
+            join_per_mille: 20,
+            abandon_per_mille: 0,
+            ..ANY
+        }),
+        tilt: Tilt {
+            requests: &[
+                Burden {
+                    late_per_mille: 1_000,
+                    late_ms: (20, 300),
+                    ..Burden::on(Sort::Copy)
+                },
+                Burden {
+                    rank: Some(0),
+                    ..lost(Sort::Accept, 400)
+                },
+                Burden {
+                    rank: Some(1),
+                    ..lost(Sort::Read, 400)
+                },
+                Burden {
+                    rank: Some(2),
+                    late_per_mille: 800,
+                    late_ms: (20, 200),
+                    ..Burden::on(Sort::Read)
+                },
+            ],
+            limits: Some(Limits {
+                deadline_ms: 2_000,
+                phase_ms: 300,
+                spare_after_ms: 10,
+                backoff_ms: 4,
+            }),
+            background_ms: Some(60),
+            ..BRISK
+        },
+        ..RING
+    },
+];

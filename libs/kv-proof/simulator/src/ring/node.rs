@@ -1,0 +1,131 @@
+//! A node's part in a ring change, modelled on kvstore.
+
+use register::ring::{AdoptionError, adopt};
+use register::scan::Partitions;
+
+use super::event::{Asked, AtFront, AtNode, Question, Report, Told};
+use super::view::DocumentId;
+use crate::event::SimEvent;
+use crate::teeth::ShellTooth;
+use crate::time::US_PER_MS;
+use crate::world::{Trouble, World, small};
+
+impl World<'_> {
+    /// Whether a node takes messages that were sent under this document. A node with a new database takes all, and votes on none.
+    pub(crate) fn takes(&self, node: usize, under: DocumentId) -> bool {
+        let disk = &self.nodes[node].disk;
+        let epoch = self.view(under).document.epoch;
+        disk.status.epoch.is_none_or(|own| own == epoch)
+            || self.wrong == Some(ShellTooth::OldDocumentTaken) && under < disk.document()
+    }
+
+    /// A node tells a coordinator that their documents differ. Returns when that arrives; none if it is lost.
+    pub(crate) fn reject(&mut self, node: usize, front: usize) -> Option<u64> {
+        if self.fronts[front].answers_cut >> node & 1 == 1 || self.chance(self.plan.loss_per_mille) {
+            return None;
+        }
+        let after = self.delay_us();
+        self.at_front(front, after, AtFront::Rejected { node: small(node) });
+        Some(after)
+    }
+
+    pub(crate) fn ring_at_node(&mut self, node: usize, what: AtNode) {
+        if !self.nodes[node].up {
+            return;
+        }
+        match what {
+            AtNode::Ask(asked) => self.answer_question(node, *asked),
+            AtNode::Sweep => self.sweep(node),
+        }
+    }
+
+    fn answer_question(&mut self, node: usize, asked: Asked) {
+        let front = usize::from(asked.front);
+        let wall_ms = self.wall_ms(self.nodes[node].offset_ms);
+        let is_cut = self.fronts[front].requests_cut >> node & 1 == 1;
+        if is_cut || self.nodes[node].observe_clock(asked.clock, wall_ms).is_err() {
+            return;
+        }
+        let mut ballots = Vec::new();
+        match asked.question {
+            Question::Probe => {}
+            Question::Adopt if self.nodes[node].full => return,
+            Question::Adopt => self.adopt(node, asked.under),
+            Question::Ballots if !self.takes(node, asked.under) => return _ = self.reject(node, front),
+            Question::Ballots => {
+                let disk = &self.nodes[node].disk;
+                let accepted = |key| disk.record(key).map(|record| record.accepted).unwrap_or_default();
+                ballots.extend((0..self.placements.len()).map(accepted));
+            }
+        }
+        if self.fronts[front].answers_cut >> node & 1 == 1 || self.chance(self.plan.loss_per_mille) {
+            return;
+        }
+        let told = Told {
+            node: small(node),
+            asked,
+            clock: self.nodes[node].reading(wall_ms),
+            report: self.report(node),
+            ballots,
+        };
+        let what = SimEvent::RingAtFront {
+            front: asked.front,
+            start: asked.start,
+            what: AtFront::Told(Box::new(told)),
+        };
+        let after = self.delay_us();
+        self.after(after, what);
+    }
+
+    fn report(&self, node: usize) -> Report {
+        let disk = &self.nodes[node].disk;
+        let proposal = disk.record(self.successor_slot());
+        Report {
+            document: disk.document(),
+            has_records: disk.records.iter().any(Option::is_some),
+            has_proposal: proposal.is_some_and(|record| record.state.as_ref().is_some_and(|state| state.value.is_some())),
+            status: disk.status.clone(),
+        }
+    }
+
+    fn adopt(&mut self, node: usize, id: DocumentId) {
+        let (adoption, fresh) = (self.adoption(id, node), self.new_incarnation());
+        let slot = self.successor_slot();
+        let disk = &mut self.nodes[node].disk;
+        match adopt(&disk.status, disk.place.as_ref(), &adoption, fresh) {
+            Ok(Some(adopted)) => {
+                let is_stale = |key: &usize| adopted.place.is_stale(&self.placements[*key].key);
+                disk.stale_keys = (0..slot).filter(is_stale).fold(0, |keys, key| keys | 1 << key);
+                disk.status = adopted.status;
+                disk.place = Some(adopted.place);
+                disk.records[slot] = None;
+                self.sweep_soon(node);
+            }
+            // A node that has left may have got a new disk since.
+            Ok(None) | Err(AdoptionError::Stranger) => {}
+            Err(error) => self.bad(Trouble::Absurd(format!("node {node} rejects {id:?}: {error}"))),
+        }
+    }
+
+    /// Schedules the sweep of a node that has just started, or taken a document.
+    pub(crate) fn sweep_soon(&mut self, node: usize) {
+        if let Some(changes) = &self.kind.changes
+            && self.nodes[node].disk.stale_keys != 0
+        {
+            let after = self.rng.below(changes.sweep_ms * US_PER_MS);
+            let (node, what) = (small(node), AtNode::Sweep);
+            self.after(after, SimEvent::RingAtNode { node, what });
+        }
+    }
+
+    fn sweep(&mut self, node: usize) {
+        let disk = &mut self.nodes[node].disk;
+        let stale = std::mem::take(&mut disk.stale_keys);
+        for (key, record) in disk.records.iter_mut().enumerate() {
+            record.take_if(|_| stale >> key & 1 == 1);
+        }
+        if let Some(place) = &mut disk.place {
+            place.stale = Partitions::default();
+        }
+    }
+}
