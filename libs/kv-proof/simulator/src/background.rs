@@ -1,8 +1,11 @@
 //! The background work of coordinators: handing over hints, collecting tombstones, ending expired values, and repairing copies that differ.
 
-use register::HlcTime;
+use std::rc::Rc;
+
 use register::collect::{Collect, may_be_collected};
 use register::handover::HandOver;
+use register::ring::RingRules;
+use register::{Ballot, HlcTime, Reply, Request, Standing};
 
 use crate::event::SimEvent;
 use crate::front::small_key;
@@ -12,6 +15,14 @@ use crate::world::{World, small};
 
 /// A promise without an accepted value is dropped at this age, in milliseconds. No operation waits that long.
 const LONE_PROMISE_MS: u64 = 10_000;
+/// Where the ring changes, a pass is skipped while so many tasks are under way.
+const TASKS_MAX: u32 = 4;
+
+/// Whether nodes under these rules take such a request. A coordinator begins no task that they would refuse.
+fn is_allowed(rules: &RingRules, request: &Request) -> bool {
+    let decision = rules.decide(Standing::Voting, None, Ballot::ZERO, request);
+    !matches!(decision.reply, Reply::Failed { .. })
+}
 
 impl World<'_> {
     pub(crate) fn background_soon(&mut self, front: usize) {
@@ -28,10 +39,26 @@ impl World<'_> {
         }
         if !self.is_serving(front) {
             self.say_hello(front);
-        } else if self.fronts[front].tasks == 0 {
+        } else if self.has_room_for_tasks(front) {
             self.look_after(front);
         }
         self.background_soon(front);
+    }
+
+    /// With a fixed ring, a coordinator makes passes only until one of them finds a task; the pinned worlds depend on that. Where the ring
+    /// changes, it goes on as its tasks end.
+    fn has_room_for_tasks(&self, front: usize) -> bool {
+        self.fronts[front].tasks < if self.kind.changes.is_some() { TASKS_MAX } else { 1 }
+    }
+
+    /// A coordinator's background task has ended.
+    pub(crate) fn task_ended(&mut self, front: usize, task: &Task, done: bool) {
+        if self.kind.changes.is_some() {
+            self.fronts[front].tasks = self.fronts[front].tasks.saturating_sub(1);
+        }
+        if let Task::Refill { filling, .. } = task {
+            self.refill_ended(front, *filling, done);
+        }
     }
 
     pub(crate) fn look_after(&mut self, front: usize) {
@@ -41,19 +68,23 @@ impl World<'_> {
     }
 
     fn look_after_key(&mut self, front: usize, key: usize) {
-        let (homes, list) = (usize::from(self.kind.homes), usize::from(self.kind.list));
+        let view = self.view_of(front);
+        let (document, rules) = (view.id(), view.document.rules());
+        let settled = Rc::clone(self.view(view.settled_id()));
+        let ranked = &settled.keys[key];
+        let (homes, list) = (ranked.lists.homes(), ranked.nodes.len());
         let cut = self.fronts[front].requests_cut | self.fronts[front].answers_cut;
         let now_ms = self.wall_ms(self.fronts[front].offset_ms);
         let mut differs = false;
         let mut home_holds = None;
         let mut ended = false;
         for rank in 0..list {
-            let index = usize::from(self.placements[key].nodes[rank]);
+            let index = usize::from(ranked.nodes[rank]);
             let node = &self.nodes[index];
-            if !node.votes() || node.paused || cut >> index & 1 == 1 {
+            if !node.votes() || node.paused || cut >> index & 1 == 1 || !self.takes(index, document) {
                 continue;
             }
-            let record = node.disk.records[key].as_ref();
+            let record = node.disk.record(key);
             if rank < homes {
                 let accepted = record.map(|record| record.accepted).unwrap_or_default();
                 differs |= home_holds.is_some_and(|other| other != accepted);
@@ -62,8 +93,8 @@ impl World<'_> {
             let Some(record) = record else { continue };
             let Some(state) = &record.state else {
                 let oldest = HlcTime::from_unix_ms(now_ms.saturating_sub(LONE_PROMISE_MS));
-                if record.promised.time < oldest || self.calm {
-                    let ballot = record.promised;
+                let ballot = record.promised;
+                if (ballot.time < oldest || self.calm) && is_allowed(&rules, &Request::Collect { ballot }) {
                     self.begin_soon(front, small_key(key), Task::DropPromise { ballot, rank });
                 }
                 continue;
@@ -71,10 +102,10 @@ impl World<'_> {
             ended |= state.is_expired(now_ms);
             let collect = rank < homes && may_be_collected(&self.placements[key].key, record.accepted, state);
             let (ballot, state) = (record.accepted, state.clone());
-            if collect && (self.calm || self.rng.per_mille(500)) {
+            if collect && is_allowed(&rules, &Request::Collect { ballot }) && (self.calm || self.rng.per_mille(500)) {
                 let task = Task::Collect(Collect::new(ballot, state, list));
                 self.begin_soon(front, small_key(key), task);
-            } else if rank >= homes {
+            } else if rank >= homes && is_allowed(&rules, &Request::Forget { ballot }) {
                 let task = Task::HandOver(HandOver::new(ballot, state, homes, rank, list));
                 self.begin_soon(front, small_key(key), task);
             }

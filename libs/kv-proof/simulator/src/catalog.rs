@@ -58,6 +58,18 @@ pub const TEETH: &[Catalogued] = &[
     protocol(Tooth::SmallQuorum, &["ttl", "fences", "locks"], true),
     protocol(Tooth::SilenceIsNever, &["ttl", "first-start", "five"], true),
     protocol(Tooth::ExpiryByOwnClock, &["ttl"], true),
+    protocol(Tooth::OldQuorumWhileJoint, &["ring-gaps"], true),
+    protocol(Tooth::PromisesLeftBehind, &["ring-promises"], false),
+    protocol(Tooth::FloorLeftBehind, &["ring-asleep"], true),
+    protocol(Tooth::SettledWithoutLook, &["ring-gaps"], true),
+    protocol(Tooth::CollectedWhileCopying, &["ring-gaps"], true),
+    protocol(Tooth::ForgottenWhileCopying, &["ring-hints"], true),
+    protocol(Tooth::ForgottenWhileJoint, &["ring-gaps"], true),
+    protocol(Tooth::OldPartitionsKept, &["ring-absent"], true),
+    protocol(Tooth::SleeperVotes, &["ring-absent"], true),
+    protocol(Tooth::SleeperRemembers, &["ring-absent"], true),
+    protocol(Tooth::MovedWithoutLearning, &["ring-drivers"], true),
+    protocol(Tooth::UnpreparedWhileJoint, &["ring-promises"], false),
     shell(ShellTooth::PromiseNotPersisted, &["crashes"], false),
     shell(
         ShellTooth::AckBeforeFsync,
@@ -69,6 +81,8 @@ pub const TEETH: &[Catalogued] = &[
     shell(ShellTooth::IncarnationReused, &["coarse-clocks"], true),
     shell(ShellTooth::SweepByOwnClock, &["two", "plain", "deletes"], true),
     shell(ShellTooth::DeliveryDenied, &["plain", "deletes", "restarts"], true),
+    shell(ShellTooth::OperationCrossesRings, &["ring-asleep"], true),
+    shell(ShellTooth::OldDocumentTaken, &["ring-asleep"], true),
 ];
 
 /// The pinned world that reveals a tooth: its kind and its seed.

@@ -9,6 +9,7 @@ use register::proposer::{Consistency, Operation, Outcome, Retry};
 use register::{Ballot, RequestId};
 
 use crate::event::SimEvent;
+use crate::front::Owner;
 use crate::mix::NextCall;
 use crate::slab::Id;
 use crate::time::{CLOCKS_APART_US, MAX_SKEW_MS, US_PER_MS};
@@ -196,7 +197,7 @@ impl World<'_> {
         if turn.is_some_and(Began::is_among_others) {
             operation = operation.among_others();
         }
-        self.start_operation(front, key, operation, Some((id, turn)));
+        self.start_operation(front, key, operation, Owner::Call(id, turn));
     }
 
     /// A call has ended, with or without an answer.

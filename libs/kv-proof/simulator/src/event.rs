@@ -4,6 +4,7 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::{Ballot, HlcTime, Reply, Request};
 
 use crate::nemesis::{Heal, Nemesis};
+use crate::ring::{AtFront, AtNode, DocumentId, Under};
 use crate::slab::Id;
 
 /// The receiver of an answer.
@@ -23,6 +24,8 @@ pub(crate) struct Message {
     pub(crate) to: Address,
     /// A repetition of a message. Nobody waits for its answer.
     pub(crate) copy: bool,
+    /// The ring document that it was sent under.
+    pub(crate) document: DocumentId,
     /// The sender's clock.
     pub(crate) clock: HlcTime,
     pub(crate) request: Request,
@@ -81,7 +84,7 @@ pub(crate) enum SimEvent {
         pass: u32,
         node: u8,
         clock: HlcTime,
-        request: Box<NodeRequest>,
+        request: Box<Under<NodeRequest>>,
     },
     /// The node's answer arrives.
     NodeTold {
@@ -91,10 +94,14 @@ pub(crate) enum SimEvent {
         node: u8,
         clock: HlcTime,
         raised: Option<Ballot>,
-        status: Box<NodeStatus>,
+        status: Box<Under<NodeStatus>>,
     },
     /// A coordinator evaluates the answers of the nodes.
     NodePlan { front: u8, start: u32 },
+    /// Something about the ring happens at a node.
+    RingAtNode { node: u8, what: AtNode },
+    /// Something about the ring happens at a coordinator.
+    RingAtFront { front: u8, start: u32, what: AtFront },
     /// A fault begins.
     Strike(Nemesis),
     /// A fault ends.

@@ -4,7 +4,8 @@ use register::membership::Standing;
 
 use crate::event::SimEvent;
 use crate::nemesis::{Heal, Nemesis};
-use crate::node::{Disk, Node};
+use crate::node::Disk;
+use crate::ring::DocumentId;
 use crate::time::{MAX_OFFSET_MS, US_PER_MS};
 use crate::world::{World, small};
 
@@ -53,9 +54,18 @@ impl World<'_> {
     }
 
     /// Whether one more node may fail. At most a minority of each key's nodes fails at a time, so that operations can succeed.
+    /// Newcomers and nodes outside the ring fail in any number.
     fn may_break(&self, node: usize) -> bool {
-        let broken = (0..self.nodes.len()).filter(|node| self.is_broken(*node)).count();
-        !self.is_broken(node) && broken < usize::from(self.kind.list - 1) / 2
+        let view = self.newest_view();
+        if !view.settled.contains(node) {
+            return self.nodes[node].up && !self.nodes[node].paused;
+        }
+        let broken = view.settled.iter().filter(|node| self.is_broken(*node)).count();
+        !self.is_broken(node) && broken < view.document.ring.may_be_missing()
+    }
+
+    fn all_members_vote(&self) -> bool {
+        self.newest_view().members.iter().all(|node| self.nodes[node].votes())
     }
 
     fn is_broken(&self, node: usize) -> bool {
@@ -80,7 +90,7 @@ impl World<'_> {
 
     fn crash_all(&mut self, lasts_us: u64) -> bool {
         // All nodes may crash at once, because nothing durable is lost. But a lost disk can only be refilled by the other nodes.
-        if !self.nodes.iter().all(Node::votes) {
+        if !self.all_members_vote() {
             return false;
         }
         for node in 0..self.nodes.len() {
@@ -132,12 +142,15 @@ impl World<'_> {
         true
     }
 
-    fn lose_disk(&mut self, node: usize, lasts_us: u64) -> bool {
+    pub(crate) fn lose_disk(&mut self, node: usize, lasts_us: u64) -> bool {
         if !self.may_lose_disk(node) {
             return false;
         }
         let incarnation = self.new_incarnation();
         let keys = self.placements.len();
+        if let Some(phase) = self.phase_of(node) {
+            self.ring_counts.disks_lost[phase] += 1;
+        }
         self.nodes[node].crash(self.wrong);
         self.nodes[node].disk = Disk::new(keys, incarnation);
         self.nodes[node].backup = None;
@@ -158,6 +171,9 @@ impl World<'_> {
             return false;
         }
         self.nodes[node].crash(self.wrong);
+        if let Some(phase) = self.phase_of(node) {
+            self.ring_counts.disks_rolled_back[phase] += 1;
+        }
         if let Some(disk) = self.nodes[node].backup.take() {
             self.nodes[node].disk = disk;
         }
@@ -165,9 +181,21 @@ impl World<'_> {
         true
     }
 
-    /// Only one disk in the whole world may be lost at a time, and all other nodes have to be there to refill it.
+    /// Only one member's disk may be lost at a time, and all other members have to be there to refill it. A member that has missed the last
+    /// settled document may need a refill itself.
     fn may_lose_disk(&self, node: usize) -> bool {
-        self.may_break(node) && self.nodes.iter().all(Node::votes)
+        // A coordinator starts with the first ring. It would take several empty nodes of that for a new cluster.
+        let mut first = self.view(DocumentId::FIRST).members.iter();
+        if !self.may_break(node) || first.any(|node| self.nodes[node].disk.status.epoch.is_none()) {
+            return false;
+        }
+        let view = self.newest_view();
+        let is_current = |node: usize| self.nodes[node].disk.document() >= view.settled_id();
+        let mut rings = [Some(&view.document.ring), view.document.next_ring()]
+            .into_iter()
+            .flatten();
+        let is_tolerated = rings.all(|ring| ring.may_be_missing() > 0);
+        !view.members.contains(node) || is_tolerated && self.all_members_vote() && view.members.iter().all(is_current)
     }
 
     fn fill_disk(&mut self, node: usize, lasts_us: u64) -> bool {
@@ -250,6 +278,7 @@ impl World<'_> {
     pub(crate) fn start_node(&mut self, node: usize) {
         if !self.nodes[node].up {
             self.nodes[node].restart();
+            self.sweep_soon(node);
             self.look_at_nodes_soon();
         }
     }

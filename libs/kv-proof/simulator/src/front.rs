@@ -1,5 +1,7 @@
 //! A coordinator, modelled on kvfront: it runs operations and background tasks as state machines, and sends their messages.
 
+use std::rc::Rc;
+
 use register::ballot::Clock;
 use register::errand::{self, Ended, Errand};
 use register::membership::NodeStatus;
@@ -11,6 +13,7 @@ use register::{HlcTime, Reply, Request, RequestId};
 use crate::event::{Address, Message, SimEvent};
 use crate::kinds::Kind;
 use crate::membership::Filling;
+use crate::ring::{DocumentId, Following, Step};
 use crate::slab::Id;
 use crate::task::Task;
 use crate::teeth::ShellTooth;
@@ -49,10 +52,12 @@ pub(crate) struct Front {
     pub(crate) asks_again: bool,
     /// Another pass must follow the scheduled one, because something has happened since it was scheduled.
     pub(crate) and_again: bool,
-    /// Number of background tasks under way. The next pass over all keys waits for them.
+    /// Number of background tasks that hold back the next pass over all keys; see `background`.
     pub(crate) tasks: u32,
     /// The node that it is refilling.
     pub(crate) filling: Option<Filling>,
+    /// What it knows of the ring.
+    pub(crate) following: Following,
     /// Events that arrived while it was paused.
     pub(crate) deferred: Vec<SimEvent>,
     /// Calls that wait for their turn.
@@ -78,6 +83,7 @@ impl Front {
             and_again: false,
             tasks: 0,
             filling: None,
+            following: Following::default(),
             deferred: Vec::new(),
             turns: Turns::default(),
         }
@@ -105,7 +111,22 @@ impl Kind {
 pub(crate) struct Machine {
     pub(crate) front: u8,
     key: u16,
+    /// The ring document that its requests are sent under.
+    document: DocumentId,
+    /// The document whose lists its ranks refer to.
+    ranked_by: DocumentId,
     running: Running,
+}
+
+/// Who waits for the outcome of an operation.
+#[derive(Debug)]
+pub(crate) enum Owner {
+    /// A client's call, with its turn.
+    Call(Id, Option<Began>),
+    /// Nobody: it is background work.
+    Background,
+    /// The driver of a ring change.
+    Driver(Step),
 }
 
 #[expect(
@@ -114,17 +135,18 @@ pub(crate) struct Machine {
 )]
 #[derive(Debug)]
 enum Running {
-    /// An operation; if it belongs to a call, the call and its turn.
-    Operation(Operation, Option<(Id, Option<Began>)>),
+    /// An operation.
+    Operation(Operation, Owner),
     /// A background task.
     Task(Task),
 }
 
 impl World<'_> {
     pub(crate) fn members(&mut self, front: usize, key: usize) -> Members {
-        let mut suspected = Vec::with_capacity(usize::from(self.kind.list));
-        for rank in 0..usize::from(self.kind.list) {
-            let node = usize::from(self.placements[key].nodes[rank]);
+        let view = Rc::clone(self.view_of(front));
+        let ranked = &view.keys[key];
+        let mut suspected = Vec::with_capacity(ranked.nodes.len());
+        for node in ranked.nodes.iter().copied().map(usize::from) {
             let front = &self.fronts[front];
             let unreachable = !self.nodes[node].up
                 || self.nodes[node].paused
@@ -133,8 +155,8 @@ impl World<'_> {
             suspected.push(self.chance(often));
         }
         Members {
-            lists: register::Lists::one(usize::from(self.kind.homes), usize::from(self.kind.list)),
-            names: self.placements[key].names.clone(),
+            lists: ranked.lists.clone(),
+            names: ranked.names.clone(),
             suspected,
         }
     }
@@ -150,7 +172,7 @@ impl World<'_> {
     /// An operation that had a turn has ended.
     fn turn_ended(&mut self, front: usize, key: u16, began: Began, ended: &Operation) {
         let name = self.placements[usize::from(key)].key.clone();
-        let copies = usize::from(self.kind.list / 2 + 1);
+        let copies = self.view_of(front).keys[usize::from(key)].lists.fewest_for_quorum();
         for (call, answer) in self.fronts[front].turns.refuted(&name, began, ended, |_| false) {
             self.note_begun(format_args!("  f{front} refuses a call that waits: {answer:?}"));
             self.call_ended(call, Outcome::Answered { answer, copies });
@@ -164,22 +186,18 @@ impl World<'_> {
     }
 
     /// Runs an operation, either for a call or for the coordinator itself.
-    pub(crate) fn start_operation(
-        &mut self,
-        front: usize,
-        key: u16,
-        operation: Operation,
-        call: Option<(Id, Option<Began>)>,
-    ) {
+    pub(crate) fn start_operation(&mut self, front: usize, key: u16, operation: Operation, owner: Owner) {
         if self.traced {
             let what = format!("{operation:?}");
             self.note_begun(format_args!("f{front} begins on key {key}: {what}"));
         }
-        let running = Running::Operation(operation, call);
+        let document = self.fronts[front].following.document;
         let machine = Machine {
             front: small(front),
             key,
-            running,
+            document,
+            ranked_by: document,
+            running: Running::Operation(operation, owner),
         };
         let id = self.machines().insert(machine);
         self.give(id, Event::Start);
@@ -189,16 +207,23 @@ impl World<'_> {
     pub(crate) fn settle(&mut self, front: usize, key: u16) {
         let members = self.members(front, usize::from(key));
         let request = RequestId(u64::from(self.new_number()));
-        let name = self.placements[usize::from(key)].key.clone();
-        self.start_operation(front, key, Operation::settle(name, request, members), None);
+        let name = self.key_name(front, usize::from(key));
+        self.start_operation(front, key, Operation::settle(name, request, members), Owner::Background);
     }
 
     /// Schedules a background task. It starts a moment after its key was listed.
     pub(crate) fn begin_soon(&mut self, front: usize, key: u16, task: Task) {
         self.note_begun(format_args!("f{front} will begin on key {key}: {task:?}"));
+        let view = self.view_of(front);
         let machine = Machine {
             front: small(front),
             key,
+            document: view.id(),
+            ranked_by: if task.knows_two_lists() {
+                view.id()
+            } else {
+                view.settled_id()
+            },
             running: Running::Task(task),
         };
         let to = Address {
@@ -253,70 +278,127 @@ impl World<'_> {
 
     fn give(&mut self, id: Id, event: Event) {
         match self.machines().get_mut(id).map(|machine| &machine.running) {
-            Some(Running::Operation(..)) => self.give_operation(id, event),
+            Some(Running::Operation(..)) => {
+                self.advance(id, |operation, coordinator, now_ms| {
+                    operation.handle(coordinator, now_ms, event)
+                });
+            }
             Some(Running::Task(_)) => self.give_task(id, event),
             None => {}
         }
     }
 
-    fn give_operation(&mut self, id: Id, event: Event) {
+    /// Lets an operation take a step, and carries out its actions.
+    fn advance(&mut self, id: Id, step: impl FnOnce(&mut Operation, &mut Coordinator, u64) -> Vec<Action>) {
         let (now_us, step_ms) = (self.now_us, self.kind.tilt.clock_step_ms);
         let Some(Machine {
             front,
             key,
-            running: Running::Operation(operation, call),
+            document,
+            ranked_by,
+            running: Running::Operation(operation, _),
         }) = self.arena.machines.get_mut(id)
         else {
             return;
         };
-        let (front, key, call) = (*front, *key, *call);
+        let (front, key, documents) = (*front, *key, (*document, *ranked_by));
         let shell = &mut self.fronts[usize::from(front)];
         let now_ms = crate::time::wall_ms(now_us, shell.offset_ms, step_ms);
-        let actions = operation.handle(&mut shell.coordinator, now_ms, event);
         let to = Address { front, machine: id };
-        for action in actions {
+        for action in step(operation, &mut shell.coordinator, now_ms) {
             match action {
-                Action::Send { round, rank, request } => self.send_to_rank(to, key, round, rank, request),
+                Action::Send { round, rank, request } => self.send_to_rank(to, key, documents, round, rank, request),
                 Action::Wake { timer, after_ms } => self.after(after_ms * US_PER_MS, SimEvent::Wake { to, timer }),
-                Action::Done(outcome) => {
-                    let ended = self.machines().remove(id);
-                    self.note_begun(format_args!("  f{front} {id} ends: {outcome:?}"));
-                    if let Outcome::Corrupt { ballot } = &outcome {
-                        self.bad(Trouble::Corrupt(format!(
-                            "a coordinator found two states under {ballot}"
-                        )));
-                    }
-                    let Some((call, turn)) = call else { continue };
-                    self.call_ended(call, outcome);
-                    if let Some(Machine {
-                        running: Running::Operation(ended, _),
-                        ..
-                    }) = ended
-                        && let Some(began) = turn
-                    {
-                        self.turn_ended(usize::from(front), key, began, &ended);
-                    }
-                }
+                Action::Done(outcome) => self.operation_ended(id, outcome),
             }
         }
+    }
+
+    fn operation_ended(&mut self, id: Id, outcome: Outcome) {
+        let Some(Machine {
+            front,
+            key,
+            running: Running::Operation(ended, owner),
+            ..
+        }) = self.machines().remove(id)
+        else {
+            return;
+        };
+        let front = usize::from(front);
+        self.note_begun(format_args!("  f{front} {id} ends: {outcome:?}"));
+        if let Outcome::Corrupt { ballot } = &outcome {
+            self.bad(Trouble::Corrupt(format!(
+                "a coordinator found two states under {ballot}"
+            )));
+        }
+        match owner {
+            Owner::Call(call, turn) => {
+                self.call_ended(call, outcome);
+                if let Some(began) = turn {
+                    self.turn_ended(front, key, began, &ended);
+                }
+            }
+            Owner::Background => {}
+            Owner::Driver(step) => self.step_ended(front, usize::from(key), step, &outcome),
+        }
+    }
+
+    /// A coordinator has taken a newer document. Ends the operations that belong to the one before, and returns the others.
+    pub(crate) fn leave_document(&mut self, front: usize) -> Vec<Address> {
+        let (front, own_key) = (small(front), small_key(self.successor_slot()));
+        let machines = self.machines();
+        let is_bound = |machine: &Machine| {
+            machine.key == own_key || matches!(machine.running, Running::Operation(_, Owner::Driver(_)))
+        };
+        let is_operation =
+            |machine: &Machine| machine.front == front && matches!(machine.running, Running::Operation(..));
+        for id in machines.ids(|machine| is_operation(machine) && is_bound(machine)) {
+            machines.remove(id);
+        }
+        let others = machines.ids(is_operation).into_iter();
+        others.map(|machine| Address { front, machine }).collect()
+    }
+
+    /// An operation goes on under its coordinator's document.
+    pub(crate) fn move_operation(&mut self, to: Address) {
+        let front = usize::from(to.front);
+        let view = Rc::clone(self.view_of(front));
+        let machine = self.arena.machines.get_mut(to.machine);
+        let Some(machine) = machine.filter(|machine| machine.document < view.id()) else {
+            return;
+        };
+        self.ring_counts.moved += 1;
+        self.ring_counts.overslept += u64::from(machine.document.0 <= view.document.formed_from);
+        machine.document = view.id();
+        if self.wrong == Some(ShellTooth::OperationCrossesRings) {
+            return;
+        }
+        machine.ranked_by = view.id();
+        let key = usize::from(machine.key);
+        let members = self.members(front, key);
+        self.advance(to.machine, |operation, coordinator, now_ms| {
+            operation.move_to(coordinator, now_ms, members)
+        });
     }
 
     fn give_task(&mut self, id: Id, event: Event) {
         let Some(Machine {
             front,
             key,
+            document,
+            ranked_by,
             running: Running::Task(task),
         }) = self.machines().get_mut(id)
         else {
             return;
         };
-        let (front, key) = (*front, *key);
+        let (front, key, documents) = (*front, *key, (*document, *ranked_by));
         let actions = task.handle(event);
         let to = Address { front, machine: id };
         for action in actions {
             let ended = match action {
                 errand::Action::Send { round, rank, request } => {
-                    self.send_to_rank(to, key, round, rank, request);
+                    self.send_to_rank(to, key, documents, round, rank, request);
                     continue;
                 }
                 errand::Action::End(ended) => ended,
@@ -334,15 +416,24 @@ impl World<'_> {
         }
     }
 
-    fn send_to_rank(&mut self, to: Address, key: u16, round: u32, rank: usize, request: Request) {
+    fn send_to_rank(
+        &mut self,
+        to: Address,
+        key: u16,
+        (document, ranked_by): (DocumentId, DocumentId),
+        round: u32,
+        rank: usize,
+        request: Request,
+    ) {
         let wall_ms = self.wall_ms(self.fronts[usize::from(to.front)].offset_ms);
         let message = Message {
-            node: self.placements[usize::from(key)].nodes[rank],
+            node: self.view(ranked_by).keys[usize::from(key)].nodes[rank],
             rank: small(rank),
             key,
             round,
             to,
             copy: false,
+            document,
             clock: self.fronts[usize::from(to.front)].clock().tick(wall_ms),
             request,
         };
@@ -374,15 +465,17 @@ impl World<'_> {
         front.asks_again = false;
         front.tasks = 0;
         front.filling = None;
+        front.following = Following::default();
         let mut lines = std::mem::take(&mut front.turns);
         self.background_soon(index);
         self.look_at_nodes_soon();
         self.say_hello(index);
+        self.ring_pass_soon(index);
         // Its messages are still in flight, but their answers find no receiver.
         let died = self.machines().ids(|machine| usize::from(machine.front) == index);
         for id in died {
             if let Some(Machine {
-                running: Running::Operation(_, Some((call, _))),
+                running: Running::Operation(_, Owner::Call(call, _)),
                 ..
             }) = self.machines().remove(id)
             {
@@ -418,8 +511,9 @@ impl World<'_> {
             shell.learnt |= 1 << node;
         }
         // The coordinator serves once it knows the clocks of a quorum of every key's nodes.
-        let may_be_missing = u32::from(self.kind.list - (self.kind.list / 2 + 1));
-        shell.serving = u32::from(self.kind.nodes) - shell.learnt.count_ones() <= may_be_missing;
+        let view = self.view_of(index);
+        let missing = (view.settled.0 & !self.fronts[index].learnt).count_ones();
+        self.fronts[index].serving = missing as usize <= view.document.ring.may_be_missing();
     }
 }
 

@@ -2,6 +2,7 @@
 
 use register::proposer::Limits;
 
+use crate::ring::{self, Changes};
 use crate::rng::Rng;
 use crate::tilt::{Burden, Sort, Tilt};
 use crate::work::Work;
@@ -13,10 +14,8 @@ pub struct Kind {
     pub name: &'static str,
     /// Its purpose.
     pub about: &'static str,
-    /// Number of homes of each key.
+    /// Number of homes of each key in the first ring.
     pub homes: u8,
-    /// Number of nodes in each key's list: homes and spares.
-    pub list: u8,
     /// Number of nodes.
     pub nodes: u8,
     /// Fewest and most keys.
@@ -43,17 +42,18 @@ pub struct Kind {
     /// Changes of one key take turns at each coordinator, as in kvfront. Without turns they run concurrently, which tests the protocol
     /// harder.
     pub turns: bool,
+    /// How the ring changes; none if it never does.
+    pub changes: Option<Changes>,
     /// Settings that are fixed instead of drawn at random.
     pub tilt: Tilt,
 }
 
 impl Kind {
     /// Two homes and a spare, a few keys, and every fault.
-    const DEFAULT: Self = Self {
+    pub(crate) const DEFAULT: Self = Self {
         name: "default",
         about: "what users do, on a few keys, with any one or two nemeses",
         homes: 2,
-        list: 3,
         nodes: 3,
         keys: (2, 6),
         fronts: (2, 3),
@@ -70,11 +70,12 @@ impl Kind {
         first_start: false,
         ballots_meet: false,
         turns: false,
+        changes: None,
         tilt: Tilt::NONE,
     };
 
-    /// All kinds.
-    pub const ALL: &'static [Self] = &[
+    /// The kinds whose ring never changes.
+    const FIXED: &'static [Self] = &[
         Self::DEFAULT,
         Self {
             name: "plain",
@@ -100,7 +101,6 @@ impl Kind {
             name: "five",
             about: "three homes and two spares",
             homes: 3,
-            list: 5,
             nodes: 5,
             keys: (1, 3),
             calls: (3, 8),
@@ -113,7 +113,6 @@ impl Kind {
             name: "four",
             about: "three homes of four nodes",
             homes: 3,
-            list: 4,
             nodes: 4,
             keys: (1, 2),
             calls: (3, 8),
@@ -125,7 +124,6 @@ impl Kind {
         Self {
             name: "two",
             about: "two nodes that are all homes",
-            list: 2,
             nodes: 2,
             keys: (1, 2),
             calls: (3, 8),
@@ -420,7 +418,6 @@ impl Kind {
             name: "halfway",
             about: "deletes that one node takes, and changes between prepare and accept, while tombstones are collected",
             homes: 3,
-            list: 3,
             keys: (1, 1),
             clients: (2, 4),
             calls: (4, 12),
@@ -518,7 +515,6 @@ impl Kind {
             name: "swapped",
             about: "keys that hardly anybody has heard of, whose changes travel for longer than a node takes to lose its disk and be filled",
             homes: 3,
-            list: 3,
             keys: (3, 8),
             clients: (3, 6),
             calls: (2, 5),
@@ -557,7 +553,6 @@ impl Kind {
             name: "slow-disks",
             about: "nodes that take long to make things durable, and crash all the time",
             homes: 3,
-            list: 3,
             keys: (1, 2),
             clients: (2, 4),
             calls: (6, 12),
@@ -595,7 +590,6 @@ impl Kind {
             name: "coarse-clocks",
             about: "coordinators die all the time, and clocks stand still between their steps",
             homes: 3,
-            list: 3,
             keys: (1, 1),
             clients: (2, 4),
             calls: (4, 10),
@@ -627,7 +621,6 @@ impl Kind {
             name: "late-changes",
             about: "nodes are told of changes long after the key was deleted and collected, and crash meanwhile",
             homes: 3,
-            list: 3,
             keys: (1, 1),
             clients: (2, 3),
             calls: (2, 4),
@@ -682,13 +675,13 @@ impl Kind {
     /// The kind with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Self> {
-        Self::ALL.iter().find(|kind| kind.name == name)
+        Self::all().into_iter().find(|kind| kind.name == name)
     }
 
     /// References to all kinds.
     #[must_use]
     pub fn all() -> Vec<&'static Self> {
-        Self::ALL.iter().collect()
+        Self::FIXED.iter().chain(ring::KINDS).collect()
     }
 
     /// Whether its histories must be linearizable. They need not be if some operations accept a single answer.

@@ -25,6 +25,9 @@ struct Options {
     /// One kind of world only; by default all in turn (see --list).
     #[arg(long, value_parser = kind)]
     kind: Option<&'static Kind>,
+    /// Only the kinds of worlds whose ring changes.
+    #[arg(long, conflicts_with = "kind")]
+    ring_changes: bool,
     /// What goes wrong, as letters (see --list), instead of what each seed would draw.
     #[arg(long, value_parser = Nemeses::parse)]
     nemesis: Option<Nemeses>,
@@ -110,6 +113,8 @@ fn main() -> ExitCode {
     }
     let is_ended_otherwise = options.sec.is_some() || options.operations.is_some();
     let default_seeds = if is_ended_otherwise { u64::MAX } else { DEFAULT_SEEDS };
+    let mut kinds = options.kind.map_or_else(Kind::all, |kind| vec![kind]);
+    kinds.retain(|kind| kind.changes.is_some() || !options.ring_changes);
     let sweep = Sweep {
         seeds: options.seeds.unwrap_or(default_seeds),
         operations: options.operations.unwrap_or(u64::MAX),
@@ -118,7 +123,7 @@ fn main() -> ExitCode {
         jobs: options.jobs.unwrap_or(cores).max(1),
         nemeses: options.nemesis,
         wrong: options.tooth,
-        ..Sweep::new(options.kind.map_or_else(Kind::all, |kind| vec![kind]), seed)
+        ..Sweep::new(kinds, seed)
     };
     // A panic counts as a failure of its world and is reported with it.
     std::panic::set_hook(Box::new(|_| {}));
@@ -152,8 +157,8 @@ fn run_one(options: &Options, spec: &Spec) -> ExitCode {
             say(&format!("nothing wrong: {counts:?}"));
             ExitCode::SUCCESS
         }
-        Err((failure, _)) => {
-            tell(options, spec, &failure);
+        Err(failed) => {
+            tell(options, spec, &failed.0);
             ExitCode::FAILURE
         }
     }
@@ -173,8 +178,12 @@ fn tell(options: &Options, spec: &Spec, failure: &simulator::Failure) {
 fn summary(counts: &Counts, took: Duration, jobs: usize) -> String {
     let percent = |part: u64| 100.0 * part as f64 / (counts.operations as f64).max(1.0);
     let rate = counts.operations as f64 / took.as_secs_f64();
+    let changes = match (counts.ring.completed, counts.ring.abandoned.iter().sum::<u64>()) {
+        (0, 0) => String::new(),
+        (completed, abandoned) => format!("{completed} ring changes completed and {abandoned} abandoned, "),
+    };
     format!(
-        "{} worlds, {} operations ({:.1} % unknown, {:.1} % not possible), {} faults in {:.1} s: {:.0} operations/s, {:.0} per core",
+        "{} worlds, {} operations ({:.1} % unknown, {:.1} % not possible), {changes}{} faults in {:.1} s: {:.0} operations/s, {:.0} per core",
         counts.worlds,
         counts.operations,
         percent(counts.unknown),

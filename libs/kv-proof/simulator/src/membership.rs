@@ -1,20 +1,24 @@
 //! Decides which nodes vote, as kvfront does: coordinators request the status of all nodes, admit them, and refill a node whose disk was
 //! lost.
 
+use std::rc::Rc;
+
 use register::membership::{NodeRequest, NodeStatus, Peer, Seen, decide, plan};
 use register::refill::Refill;
-use register::{Ballot, Epoch, HlcTime, Standing};
+use register::ring::Stage;
+use register::{Ballot, HlcTime, Standing};
 
 use crate::event::SimEvent;
 use crate::front::small_key;
+use crate::ring::{DocumentId, NodeSet, Under, View};
 use crate::task::Task;
 use crate::time::{MAX_SKEW_MS, US_PER_MS};
 use crate::world::{World, small};
 
-/// Every world has one ring.
-const EPOCH: Epoch = Epoch(1);
 /// How long a coordinator collects the answers of the nodes before it evaluates them, in microseconds.
 const LISTEN_US: u64 = 100 * US_PER_MS;
+/// Where the ring changes, it mostly waits only this long, so that many changes fit into a world.
+const LISTEN_BRIEFLY_US: u64 = 6 * US_PER_MS;
 /// After a node's start, each coordinator requests its status within this time, in microseconds.
 const LOOK_WITHIN_US: u64 = 200 * US_PER_MS;
 
@@ -41,12 +45,12 @@ impl World<'_> {
             self.look_at_nodes_soon();
             return;
         }
-        let names = |world: &mut Self, node: usize| world.arena.text(u32::from(small(node)));
-        for node in 0..self.nodes.len() {
+        let view = Rc::clone(self.newest_view());
+        for node in view.members.iter() {
             let mut peers = Vec::new();
-            for other in (0..self.nodes.len()).filter(|other| *other != node) {
+            for other in view.members.iter().filter(|other| *other != node) {
                 peers.push(Peer {
-                    name: names(self, other),
+                    name: self.node_name(other),
                     generation: 1,
                     incarnation: self.nodes[other].disk.status.incarnation,
                     commit: 0,
@@ -55,7 +59,7 @@ impl World<'_> {
             let status = &mut self.nodes[node].disk.status;
             status.generation = 1;
             status.standing = Standing::Voting;
-            status.epoch = Some(EPOCH);
+            status.epoch = Some(view.document.epoch);
             status.peers = peers;
         }
         if self.plan.watches_nodes {
@@ -82,7 +86,24 @@ impl World<'_> {
         self.after(after, SimEvent::NodePass { front, start });
     }
 
-    /// A coordinator requests the status of every node.
+    /// How long a coordinator collects answers in one pass.
+    pub(crate) fn listen_us(&mut self) -> u64 {
+        if self.kind.changes.is_some() && self.rng.per_mille(900) {
+            LISTEN_BRIEFLY_US
+        } else {
+            LISTEN_US
+        }
+    }
+
+    /// A coordinator has taken a newer document. A pass over the nodes and a refilling lie wholly under one.
+    pub(crate) fn restart_upkeep(&mut self, front: usize) {
+        let front = &mut self.fronts[front];
+        front.seen.fill(None);
+        front.filling = None;
+        front.tasks = 0;
+    }
+
+    /// A coordinator requests the status of every member.
     pub(crate) fn node_pass(&mut self, front: u8, start: u32) {
         let index = usize::from(front);
         if self.fronts[index].start != start {
@@ -91,10 +112,11 @@ impl World<'_> {
         let nodes = self.nodes.len();
         self.fronts[index].pass += 1;
         self.fronts[index].seen = vec![None; nodes];
-        for node in 0..nodes {
+        for node in self.view_of(index).members.iter() {
             self.ask_node(index, node, NodeRequest::Status);
         }
-        self.after(LISTEN_US, SimEvent::NodePlan { front, start });
+        let after = self.listen_us();
+        self.after(after, SimEvent::NodePlan { front, start });
     }
 
     fn ask_node(&mut self, front: usize, node: usize, request: NodeRequest) {
@@ -105,7 +127,10 @@ impl World<'_> {
             pass: self.fronts[front].pass,
             node: small(node),
             clock: self.fronts[front].clock().tick(wall_ms),
-            request: Box::new(request),
+            request: Box::new(Under {
+                document: self.fronts[front].following.document,
+                what: request,
+            }),
         };
         if !self.chance(self.plan.loss_per_mille) {
             let after = self.delay_us();
@@ -119,8 +144,9 @@ impl World<'_> {
         (start, pass): (u32, u32),
         node: u8,
         clock: HlcTime,
-        request: &NodeRequest,
+        request: &Under<NodeRequest>,
     ) {
+        let (document, request) = (request.document, &request.what);
         let (index, from) = (usize::from(node), usize::from(front));
         if !self.nodes[index].up || self.fronts[from].requests_cut >> index & 1 == 1 {
             return;
@@ -129,9 +155,13 @@ impl World<'_> {
         if self.nodes[index].observe_clock(clock, wall_ms).is_err() {
             return;
         }
-        let fresh = self.new_incarnation();
+        if !self.takes(index, document) {
+            self.reject(index, from);
+            return;
+        }
+        let (fresh, epoch) = (self.new_incarnation(), self.view(document).document.epoch);
         let shell = &mut self.nodes[index];
-        let decision = decide(&shell.disk.status, request, fresh, EPOCH);
+        let decision = decide(&shell.disk.status, request, fresh, epoch);
         if shell.full && decision.status.is_some() {
             return;
         }
@@ -147,7 +177,10 @@ impl World<'_> {
             node,
             clock: shell.reading(wall_ms),
             raised,
-            status: Box::new(shell.disk.status.clone()),
+            status: Box::new(Under {
+                document,
+                what: shell.disk.status.clone(),
+            }),
         };
         let cut = self.fronts[from].answers_cut >> index & 1 == 1;
         if !cut && !self.chance(self.plan.loss_per_mille) {
@@ -163,12 +196,21 @@ impl World<'_> {
         node: u8,
         clock: HlcTime,
         raised: Option<Ballot>,
-        status: NodeStatus,
+        status: Under<NodeStatus>,
     ) {
+        let (document, status) = (status.document, status.what);
+        let epoch = self.view(document).document.epoch;
         let wall_ms = self.wall_ms(self.fronts[usize::from(front)].offset_ms);
         let shell = &mut self.fronts[usize::from(front)];
-        if shell.start != start || shell.clock().observe(clock, wall_ms).is_err() {
+        if shell.start != start
+            || shell.clock().observe(clock, wall_ms).is_err()
+            || shell.following.document != document
+        {
             return;
+        }
+        // A node with a new database is told the document first, and is silent until then.
+        if document > DocumentId::FIRST && status.epoch != Some(epoch) {
+            return self.compare_documents(usize::from(front), usize::from(node));
         }
         if let (Some(floor), Some(filling)) = (raised, &mut shell.filling)
             && floor == filling.above
@@ -191,12 +233,14 @@ impl World<'_> {
         }
         self.fronts[index].asks_again = false;
         let and_again = std::mem::take(&mut self.fronts[index].and_again);
-        let seen: Vec<Seen> = std::mem::take(&mut self.fronts[index].seen)
-            .into_iter()
-            .enumerate()
-            .map(|(node, status)| Seen {
-                name: self.arena.text(u32::from(small(node))),
-                status,
+        let view = Rc::clone(self.view_of(index));
+        let members: Vec<usize> = view.members.iter().collect();
+        let mut statuses = std::mem::take(&mut self.fronts[index].seen);
+        let seen: Vec<Seen> = members
+            .iter()
+            .map(|node| Seen {
+                name: self.node_name(*node),
+                status: statuses.get_mut(*node).and_then(Option::take),
             })
             .collect();
         let wall_ms = self.wall_ms(self.fronts[index].offset_ms);
@@ -207,17 +251,18 @@ impl World<'_> {
             time: HlcTime::from_unix_ms(now_ms + 2 * MAX_SKEW_MS),
             incarnation: 0,
         };
-        let may_be_missing = usize::from(self.kind.list - (self.kind.list / 2 + 1));
-        let said = plan(&seen, may_be_missing, above);
+        let said = plan(&seen, view.document.ring.may_be_missing(), above);
         let all_vote = seen.iter().all(|seen| {
             seen.status
                 .as_ref()
                 .is_some_and(|status| status.standing == Standing::Voting)
         });
-        for (node, request) in said {
-            self.ask_node(index, node, request);
+        for (place, request) in said {
+            self.ask_node(index, members[place], request);
         }
-        self.fill(index, &seen);
+        if view.document.stage() != Stage::Joint {
+            self.fill(index, &view, &seen);
+        }
         if !all_vote || and_again {
             self.node_pass_soon(index, 2 * LOOK_WITHIN_US);
         } else if self.plan.watches_nodes && !self.calm {
@@ -225,15 +270,16 @@ impl World<'_> {
         }
     }
 
-    /// Continues refilling a node whose disk was lost.
-    fn fill(&mut self, front: usize, seen: &[Seen]) {
-        let target = seen.iter().enumerate().find_map(|(node, seen)| match &seen.status {
-            Some(status) => match status.standing {
+    /// Continues refilling a node whose disk was lost. Nodes of the settled ring come first, because the others are filled from them.
+    fn fill(&mut self, front: usize, view: &View, seen: &[Seen]) {
+        let targets = view.members.iter().zip(seen).filter_map(|(node, seen)| {
+            let status = seen.status.as_ref()?;
+            match status.standing {
                 Standing::Filling { above } => Some((node, status.incarnation, above)),
                 _ => None,
-            },
-            None => None,
+            }
         });
+        let target = targets.min_by_key(|(node, ..)| !view.settled.contains(*node));
         let Some((node, incarnation, above)) = target else {
             return;
         };
@@ -254,37 +300,43 @@ impl World<'_> {
         let Some(filling) = &self.fronts[front].filling else {
             return;
         };
-        let everybody = (1_u32 << self.nodes.len()) - 1;
-        if filling.raised != everybody {
-            let lacking = everybody & !filling.raised;
-            for other in (0..self.nodes.len()).filter(|other| lacking >> other & 1 == 1) {
+        let lacking = NodeSet(view.settled.0 & !filling.raised);
+        if lacking != NodeSet::default() {
+            for other in lacking.iter() {
                 self.ask_node(front, other, NodeRequest::Raise { floor: above });
             }
             return;
         }
         if filling.under_way.is_none() {
-            self.refill_keys(front, node, above);
+            self.refill_keys(front, view, node, above);
         }
     }
 
-    /// Lists the records that other nodes hold of the node's keys, and starts a task for each.
-    fn refill_keys(&mut self, front: usize, target: usize, above: Ballot) {
+    /// Lists the records that the other nodes of the settled ring hold of the node's keys, and starts a task for each.
+    fn refill_keys(&mut self, front: usize, view: &View, target: usize, above: Ballot) {
         let cut = self.fronts[front].requests_cut | self.fronts[front].answers_cut;
-        let reachable = |node: usize| self.nodes[node].votes() && !self.nodes[node].paused && cut >> node & 1 == 0;
-        if !(0..self.nodes.len()).all(|node| node == target || reachable(node)) {
+        let is_filling = |node: &usize| matches!(self.nodes[*node].disk.status.standing, Standing::Filling { .. });
+        let reachable = |node: usize| {
+            let shell = &self.nodes[node];
+            let answers = shell.up && !shell.paused && cut >> node & 1 == 0 && self.takes(node, view.id());
+            answers && (shell.votes() || is_filling(&node))
+        };
+        // Several nodes may have slept through a ring. They are filled together if the ring can do without them.
+        let lost = view.settled.iter().filter(|node| *node == target || is_filling(node));
+        let is_tolerated = lost.count() <= view.document.ring.may_be_missing().max(1);
+        if !is_tolerated || !view.settled.iter().all(|node| node == target || reachable(node)) {
             return;
         }
-        let (homes, list) = (usize::from(self.kind.homes), usize::from(self.kind.list));
         let mut keys = Vec::new();
-        for (key, place) in self.placements.iter().enumerate() {
-            let Some(rank) = place.nodes.iter().position(|node| usize::from(*node) == target) else {
+        for (key, ranked) in view.keys.iter().enumerate() {
+            let Some(rank) = ranked.nodes.iter().position(|node| usize::from(*node) == target) else {
                 continue;
             };
             let held = |node: &u8| {
-                let record = self.nodes[usize::from(*node)].disk.records[key].as_ref();
+                let record = self.nodes[usize::from(*node)].disk.record(key);
                 usize::from(*node) != target && record.is_some_and(|record| record.state.is_some())
             };
-            if place.nodes.iter().any(held) {
+            if ranked.nodes[..ranked.lists.voters()].iter().any(held) {
                 keys.push((key, rank));
             }
         }
@@ -295,7 +347,7 @@ impl World<'_> {
         filling.again = false;
         let filling = filling.number;
         for (key, rank) in &keys {
-            let machine = Refill::new(above, homes, list, *rank);
+            let machine = Refill::in_lists(above, view.keys[*key].lists.clone(), *rank);
             self.begin_soon(front, small_key(*key), Task::Refill { machine, filling });
         }
         if keys.is_empty() {
@@ -303,15 +355,12 @@ impl World<'_> {
         }
     }
 
-    /// A coordinator's background task has ended.
-    pub(crate) fn task_ended(&mut self, front: usize, task: &Task, done: bool) {
-        let Task::Refill { filling: number, .. } = task else {
-            return;
-        };
+    /// A task of the refilling with this number has ended.
+    pub(crate) fn refill_ended(&mut self, front: usize, number: u32, done: bool) {
         let Some(filling) = &mut self.fronts[front].filling else {
             return;
         };
-        if filling.number != *number {
+        if filling.number != number {
             return;
         }
         filling.again |= !done;
@@ -333,16 +382,17 @@ impl World<'_> {
             above: filling.above,
         };
         filling.under_way = None;
-        if !again {
+        // The lost disk may have answered under a document that is chosen already. It must not vote under the one before.
+        if !again && !self.has_proposal(node) {
             self.ask_node(front, node, vote);
         }
         self.node_pass_soon(front, LOOK_WITHIN_US);
     }
 
-    /// Whether every other node remembers a later state of a node than its backup has. Only then can the backup be recognised as an old
+    /// Whether every other member remembers a later state of a node than its backup has. Only then can the backup be recognised as an old
     /// copy.
     pub(crate) fn is_remembered_beyond_backup(&mut self, node: usize) -> bool {
-        let name = self.arena.text(u32::from(small(node)));
+        let (name, members) = (self.node_name(node), self.newest_view().members);
         let Some(backup) = &self.nodes[node].backup else {
             return false;
         };
@@ -355,9 +405,7 @@ impl World<'_> {
             peer.name == name
                 && (peer.generation > generation || peer.incarnation == incarnation && peer.commit > commit)
         };
-        let others = self.nodes.iter().enumerate().filter(|(other, _)| *other != node);
-        others
-            .into_iter()
-            .all(|(_, other)| other.disk.status.peers.iter().any(beyond))
+        let mut others = members.iter().filter(|other| *other != node);
+        members.contains(node) && others.all(|other| self.nodes[other].disk.status.peers.iter().any(beyond))
     }
 }

@@ -77,6 +77,9 @@ impl World<'_> {
             let after = self.delay_us();
             return self.tell_failure(&message, after, true);
         }
+        if !self.takes(index, message.document) {
+            return self.reject_message(&message);
+        }
         if self.chance(self.plan.copies_per_mille) && !message.copy {
             self.send_copy(&message);
         }
@@ -94,6 +97,17 @@ impl World<'_> {
         self.nodes[index].waiting.push(message);
         if idle {
             self.commit_later(index);
+        }
+    }
+
+    /// The message was sent under another ring document than the node's. It has changed nothing.
+    fn reject_message(&mut self, message: &Message) {
+        if message.copy {
+            return;
+        }
+        match self.reject(usize::from(message.node), usize::from(message.to.front)) {
+            Some(after) => self.tell_failure(message, after, true),
+            None => self.maybe_notice(message),
         }
     }
 
@@ -129,6 +143,11 @@ impl World<'_> {
         let mut batch = std::mem::take(&mut node.waiting);
         // A crash right after a commit would lose the answers. Lost messages have the same effect, so there is no separate fault for it.
         for message in batch.drain(..) {
+            // The node may have taken a document since the message arrived.
+            if !self.takes(index, message.document) {
+                self.reject_message(&message);
+                continue;
+            }
             let reply = self.nodes[index].change(usize::from(message.key), &message.request);
             if let Reply::Corrupt { ballot } = &reply {
                 self.bad(Trouble::Corrupt(format!("a node found two states under {ballot}")));

@@ -7,21 +7,27 @@
 use register::acceptor::{Change, Decision, decide, decide_as};
 use register::ballot::{Clock, SkewError};
 use register::membership::{DropRecords, NodeStatus};
+use register::ring::{Place, RingRules};
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
 use crate::event::{Message, SimEvent};
+use crate::ring::DocumentId;
 use crate::teeth::ShellTooth;
 use crate::time::MAX_SKEW_MS;
 
 /// The contents of a node's disk.
 #[derive(Debug, Clone)]
 pub(crate) struct Disk {
-    /// One record per key.
+    /// One record per key, and then that of the next ring document.
     pub(crate) records: Vec<Option<Record>>,
     /// The node's clock resumes above this.
     pub(crate) clock: HlcTime,
     /// Floor, standing, and remembered peers.
     pub(crate) status: NodeStatus,
+    /// Its ring document, unless that is the first.
+    pub(crate) place: Option<Place>,
+    /// The keys in the stale partitions of its place, one bit each.
+    pub(crate) stale_keys: u32,
 }
 
 impl Disk {
@@ -32,10 +38,41 @@ impl Disk {
             ..NodeStatus::default()
         };
         Self {
-            records: vec![None; keys],
+            records: vec![None; keys + 1],
             clock: HlcTime::ZERO,
             status,
+            place: None,
+            stale_keys: 0,
         }
+    }
+
+    pub(crate) fn document(&self) -> DocumentId {
+        let number = self.place.as_ref().map(|place| place.document.number);
+        number.map_or(DocumentId::FIRST, DocumentId)
+    }
+
+    fn is_stale(&self, key: usize) -> bool {
+        self.stale_keys >> key & 1 == 1
+    }
+
+    /// The record of a key, unless it counts as nothing.
+    pub(crate) fn record(&self, key: usize) -> Option<&Record> {
+        self.records[key].as_ref().filter(|_| !self.is_stale(key))
+    }
+
+    fn decide(&self, key: usize, request: &Request) -> Decision {
+        if self.is_stale(key) {
+            let reason = "stale partition".to_owned();
+            return Decision {
+                reply: Reply::Failed { reason },
+                change: Change::Nothing,
+            };
+        }
+        let rules = self
+            .place
+            .as_ref()
+            .map_or_else(RingRules::default, |place| place.document.rules());
+        rules.decide(self.status.standing, self.record(key), self.status.floor, request)
     }
 }
 
@@ -101,8 +138,7 @@ impl Node {
     pub(crate) fn read(&self, key: usize, request: &Request, wrong: Option<ShellTooth>) -> Reply {
         let status = &self.disk.status;
         if wrong != Some(ShellTooth::ReadsUncommitted) {
-            let record = self.disk.records[key].as_ref();
-            return decide_as(status.standing, record, status.floor, request).reply;
+            return self.disk.decide(key, request).reply;
         }
         let (mut record, mut floor) = (self.disk.records[key].clone(), status.floor);
         for message in self.waiting.iter().filter(|message| usize::from(message.key) == key) {
@@ -119,10 +155,9 @@ impl Node {
                 reason: "disk full".to_owned(),
             };
         }
-        let (record, status) = (&mut self.disk.records[key], &mut self.disk.status);
-        let decision = decide_as(status.standing, record.as_ref(), status.floor, request);
+        let decision = self.disk.decide(key, request);
         self.changed |= decision.change != Change::Nothing;
-        apply(record, &mut status.floor, decision)
+        apply(&mut self.disk.records[key], &mut self.disk.status.floor, decision)
     }
 
     /// Like [`Self::change`], but a crash before [`Self::made_durable`] undoes it. Only a deliberate mistake uses this.

@@ -12,6 +12,8 @@ use crate::time::{MAX_OFFSET_MS, US_PER_MS};
 const MIN_FAULT_US: u64 = 10 * US_PER_MS;
 /// Shortest time between two background passes of a coordinator, in microseconds.
 const MIN_BACKGROUND_US: u64 = 20 * US_PER_MS;
+/// Where the ring changes, the statuses are requested this many times as often: each change waits for the admission of its newcomers.
+const RING_HASTE: u64 = 4;
 
 /// The parameters of one world.
 #[derive(Debug, Clone)]
@@ -93,7 +95,7 @@ impl Plan {
             loyal_per_mille: [0, 500, 950][rng.index(3)],
             skew: nemeses.has('k') || nemeses.has('h'),
             watches_nodes: nemeses.has('w') || nemeses.has('b'),
-            membership_us: [500, 3_000][rng.index(2)] * US_PER_MS,
+            membership_us: [500, 3_000][rng.index(2)] * US_PER_MS / if kind.changes.is_some() { RING_HASTE } else { 1 },
             nemeses,
         }
         .tilted(&kind.tilt)
@@ -109,6 +111,7 @@ impl Plan {
             think_us: us(tilt.think_ms, self.think_us),
             fault_pause_us: us(tilt.fault_pause_ms, self.fault_pause_us),
             fault_lasts_us: us(tilt.fault_lasts_ms, self.fault_lasts_us),
+            loyal_per_mille: tilt.loyal_per_mille.unwrap_or(self.loyal_per_mille),
             ..self
         }
     }
@@ -156,7 +159,7 @@ fn chance(rng: &mut Rng, choices: &[u32]) -> u32 {
 }
 
 /// A random number between the two, inclusive.
-fn between<T: Copy + Into<u64> + TryFrom<u64>>(rng: &mut Rng, (low, high): (T, T)) -> T {
+pub(crate) fn between<T: Copy + Into<u64> + TryFrom<u64>>(rng: &mut Rng, (low, high): (T, T)) -> T {
     let drawn = rng.range(low.into(), high.into() + 1);
     // The result is between two numbers of that type, so the conversion succeeds.
     T::try_from(drawn).unwrap_or(high)

@@ -96,7 +96,7 @@ pub fn write_svg(report: &Report, spec: &Spec, folder: &Path) -> std::io::Result
 fn smaller(spec: &Spec, failure: Failure) -> (Limits, Failure) {
     let mut runner = Runner::new();
     let (mut best, mut how) = (spec.limits, failure);
-    let mut fails = |limits: Limits| runner.run(&Spec { limits, ..*spec }).err().map(|(failure, _)| failure);
+    let mut fails = |limits: Limits| runner.run(&Spec { limits, ..*spec }).err().map(|failed| failed.0);
     let with: [fn(Limits, u32) -> Limits; 3] = [
         |limits, faults| Limits { faults, ..limits },
         |limits, clients| Limits { clients, ..limits },

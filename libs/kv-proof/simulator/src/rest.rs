@@ -1,6 +1,7 @@
 //! The end of a world: there are no more faults, and all records have to reach their final places.
 
 use linearizability::{Entry, Op};
+use register::ring::Stage;
 use register::{Ballot, State};
 
 use crate::time::US_PER_MS;
@@ -47,9 +48,10 @@ impl World<'_> {
                 if !self.is_serving(front) {
                     self.say_hello(front);
                 }
+                self.ring_pass_soon(front);
             }
             self.run_dry(DRY_US);
-            if !self.kind.first_start && self.nodes.iter().all(|node| node.votes()) && self.restlessness().is_none() {
+            if !self.kind.first_start && self.restlessness().is_none() {
                 break;
             }
             self.look_at_nodes_soon();
@@ -65,9 +67,24 @@ impl World<'_> {
         self.read_what_is_left();
     }
 
-    /// Why the world is not at rest, if so: a node does not vote, or a record has not reached its final place.
+    /// Why the world is not at rest, if so: the ring is not settled for all, a member does not vote, or a record has not reached its final
+    /// place.
     fn restlessness(&self) -> Option<String> {
-        let silent = self.nodes.iter().position(|node| !node.votes());
+        let view = self.newest_view();
+        let id = view.id();
+        if view.document.stage() != Stage::Settled {
+            return Some(format!(
+                "the change of the ring does not end: {id:?} is {:?}",
+                view.document.stage()
+            ));
+        }
+        if let Some(front) = self.fronts.iter().position(|front| front.following.document != id) {
+            return Some(format!("coordinator {front} has not learnt {id:?}"));
+        }
+        if let Some(node) = view.members.iter().find(|node| self.nodes[*node].disk.document() != id) {
+            return Some(format!("node {node} has not learnt {id:?}"));
+        }
+        let silent = view.members.iter().find(|node| !self.nodes[*node].votes());
         if let Some(node) = silent {
             return Some(format!("node {node} does not vote: {:?}", self.nodes[node].disk.status));
         }
@@ -76,7 +93,9 @@ impl World<'_> {
 
     fn restless_key(&self, key: usize) -> Option<String> {
         let place = &self.placements[key];
-        let (homes, spares) = place.nodes.split_at(usize::from(self.kind.homes));
+        let view = self.newest_view();
+        let ranked = &view.keys[key];
+        let (homes, spares) = ranked.nodes.split_at(ranked.lists.homes());
         let record = |node: u8| self.nodes[usize::from(node)].disk.records[key].as_ref();
         let held = |node: u8| -> Option<(Ballot, &State)> {
             let record = record(node)?;
@@ -84,13 +103,25 @@ impl World<'_> {
         };
         let all = || {
             let each = |node: &u8| format!("\n  node {node}: {:?}", record(*node));
-            place.nodes.iter().map(each).collect::<String>()
+            ranked.nodes.iter().map(each).collect::<String>()
         };
         if homes.iter().any(|home| held(*home) != held(homes[0])) {
             return Some(format!("the homes of key {key} differ:{}", all()));
         }
         if spares.iter().any(|spare| record(*spare).is_some()) {
             return Some(format!("a spare still holds key {key}:{}", all()));
+        }
+        // A node that was away when it left may never hear of it.
+        let knows_its_place = |node: &usize| {
+            let own = self.nodes[*node].disk.place.as_ref();
+            view.members.contains(*node) || own.is_some_and(|own| !own.is_member())
+        };
+        let mut others = (0..self.nodes.len()).filter(knows_its_place).map(small);
+        if let Some(node) = others.find(|node| !ranked.nodes.contains(node) && record(*node).is_some()) {
+            return Some(format!(
+                "node {node} still holds key {key}, and is not in its list:{}",
+                all()
+            ));
         }
         let dead = homes
             .iter()
@@ -114,7 +145,7 @@ impl World<'_> {
         }
         for key in 0..self.placements.len() {
             let place = &self.placements[key];
-            let home = usize::from(place.nodes[0]);
+            let home = usize::from(self.newest_view().keys[key].nodes[0]);
             let state = self.nodes[home].disk.records[key]
                 .as_ref()
                 .and_then(|record| record.state.as_ref());

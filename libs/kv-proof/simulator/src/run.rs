@@ -8,6 +8,7 @@ use linearizability::{Checker, Entry, NEVER, Op, Violation, one_holder};
 use crate::kinds::Kind;
 use crate::nemesis::Nemeses;
 use crate::plan::Plan;
+use crate::ring::RingCounts;
 use crate::rng::Rng;
 use crate::teeth::Wrong;
 use crate::time::{CLOCKS_APART_US, US_PER_MS};
@@ -47,7 +48,7 @@ impl Spec {
 }
 
 /// Statistics of one or more worlds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counts {
     /// Number of worlds.
     pub worlds: u64,
@@ -59,6 +60,24 @@ pub struct Counts {
     pub unavailable: u64,
     /// Number of faults, such as crashes, cuts and clock jumps. Lost messages do not count.
     pub faults: u64,
+    /// What happened to the rings.
+    pub ring: RingCounts,
+}
+
+/// Leaves out the rings if nothing happened to them.
+impl fmt::Debug for Counts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Counts");
+        fields.field("worlds", &self.worlds);
+        fields.field("operations", &self.operations);
+        fields.field("unknown", &self.unknown);
+        fields.field("unavailable", &self.unavailable);
+        fields.field("faults", &self.faults);
+        if self.ring != RingCounts::default() {
+            fields.field("ring", &self.ring);
+        }
+        fields.finish()
+    }
 }
 
 impl Counts {
@@ -69,6 +88,7 @@ impl Counts {
         self.unknown += other.unknown;
         self.unavailable += other.unavailable;
         self.faults += other.faults;
+        self.ring.add(other.ring);
     }
 }
 
@@ -111,7 +131,7 @@ impl Runner {
     ///
     /// # Errors
     /// The failure, with the statistics up to then.
-    pub fn run(&mut self, spec: &Spec) -> Result<Counts, (Failure, Counts)> {
+    pub fn run(&mut self, spec: &Spec) -> Result<Counts, Box<(Failure, Counts)>> {
         let Self { arena, checker } = self;
         let mut counts = Counts::default();
         let mut judge = || {
@@ -138,7 +158,7 @@ impl Runner {
         }
         match result {
             Ok(()) => Ok(counts),
-            Err(failure) => Err((failure, counts)),
+            Err(failure) => Err(Box::new((failure, counts))),
         }
     }
 
@@ -168,6 +188,7 @@ fn run_world(spec: &Spec, arena: &mut Arena, counts: &mut Counts) -> Option<Trou
         unknown: world.unknown,
         unavailable: world.unavailable,
         faults: u64::from(world.faults),
+        ring: world.ring_counts,
     };
     world.trouble.take()
 }

@@ -91,7 +91,8 @@ impl Sweep {
             let Some(spec) = self.spec(number) else { break };
             let more = match runner.run(&spec) {
                 Ok(more) => more,
-                Err((failure, more)) => {
+                Err(failed) => {
+                    let (failure, more) = *failed;
                     let mut swept = shared.lock();
                     swept.failures.push((spec, failure));
                     if swept.failures.len() >= self.failures {

@@ -5,6 +5,7 @@ use register::errand::{Action, Ended, Errand};
 use register::handover::HandOver;
 use register::proposer::Event;
 use register::refill::Refill;
+use register::ring::CopyKey;
 use register::{Ballot, Reply, Request};
 
 /// A background task.
@@ -12,6 +13,13 @@ use register::{Ballot, Reply, Request};
 pub(crate) enum Task {
     HandOver(HandOver),
     Collect(Collect),
+    /// Brings a key to its homes in the next ring.
+    Copy(CopyKey),
+    /// Sends a chosen state to one node of the next list.
+    Give {
+        rank: usize,
+        copy: Request,
+    },
     /// Refills one key of a node.
     Refill {
         machine: Refill,
@@ -24,12 +32,28 @@ pub(crate) enum Task {
     },
 }
 
+impl Task {
+    /// Whether its ranks are those of both lists while the ring changes. The other tasks know only the settled ring.
+    pub(crate) fn knows_two_lists(&self) -> bool {
+        matches!(self, Self::Copy(_) | Self::Give { .. } | Self::Refill { .. })
+    }
+}
+
 impl Errand for Task {
     fn handle(&mut self, event: Event) -> Vec<Action> {
         match self {
             Self::HandOver(machine) => machine.handle(event),
             Self::Collect(machine) => machine.handle(event),
+            Self::Copy(machine) => machine.handle(event),
             Self::Refill { machine, .. } => machine.handle(event),
+            Self::Give { rank, copy } => vec![match event {
+                Event::Start => Action::Send {
+                    round: 1,
+                    rank: *rank,
+                    request: copy.clone(),
+                },
+                _ => Action::End(Ended::Done(true)),
+            }],
             Self::DropPromise { ballot, rank } => vec![match event {
                 Event::Start => Action::Send {
                     round: 1,

@@ -23,11 +23,15 @@ pub enum ShellTooth {
     SweepByOwnClock,
     /// The transport reports "not delivered" when it does not know.
     DeliveryDenied,
+    /// An operation goes on with its old list under a newer ring document.
+    OperationCrossesRings,
+    /// A node takes messages that were sent under an older ring document.
+    OldDocumentTaken,
 }
 
 impl ShellTooth {
     /// All of these mistakes.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 9] = [
         Self::PromiseNotPersisted,
         Self::AckBeforeFsync,
         Self::FloorNotPersisted,
@@ -35,6 +39,8 @@ impl ShellTooth {
         Self::IncarnationReused,
         Self::SweepByOwnClock,
         Self::DeliveryDenied,
+        Self::OperationCrossesRings,
+        Self::OldDocumentTaken,
     ];
 }
 

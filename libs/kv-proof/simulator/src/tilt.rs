@@ -26,6 +26,8 @@ pub struct Tilt {
     pub fault_pause_ms: Option<u64>,
     /// Longest time that a fault lasts, in milliseconds.
     pub fault_lasts_ms: Option<u64>,
+    /// How often a client calls its usual coordinator.
+    pub loyal_per_mille: Option<u32>,
     /// The resolution of wall clocks, in milliseconds.
     pub clock_step_ms: u64,
 }
@@ -48,12 +50,16 @@ pub struct Burden {
 /// A type of request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sort {
+    /// Reads of a state or of its digest.
+    Read,
     /// Prepares.
     Prepare,
     /// Accepts.
     Accept,
     /// Installs: chosen states for nodes that lack them.
     Install,
+    /// Copies: chosen states for the homes of the next ring.
+    Copy,
     /// Collects: the second step of collecting a tombstone.
     Collect,
 }
@@ -68,6 +74,7 @@ impl Tilt {
         think_ms: None,
         fault_pause_ms: None,
         fault_lasts_ms: None,
+        loyal_per_mille: None,
         clock_step_ms: 1,
     };
 
@@ -81,6 +88,8 @@ impl Tilt {
 impl Sort {
     fn includes(self, request: &Request) -> bool {
         match self {
+            Self::Read => request.is_read(),
+            Self::Copy => matches!(request, Request::Copy { .. }),
             Self::Prepare => matches!(request, Request::Prepare { .. }),
             Self::Accept => matches!(request, Request::Accept { .. }),
             Self::Install => matches!(request, Request::Install { .. }),

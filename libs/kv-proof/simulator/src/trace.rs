@@ -6,6 +6,7 @@ use register::state::State;
 use register::{Ballot, Reply, words};
 
 use crate::event::{Message, SimEvent};
+use crate::ring::Under;
 use crate::time::EPOCH_MS;
 use crate::world::World;
 
@@ -54,14 +55,18 @@ impl World<'_> {
 
 fn arrive(message: &Message) -> String {
     let copy = if message.copy { " (again)" } else { "" };
+    let words = words::request(&message.request, EPOCH_MS, state);
     format!(
-        "n{} k{} from f{} {} round {}: {}{copy}",
+        "n{} k{} from f{} {} round {}: {:?}{copy}",
         message.node,
         message.key,
         message.to.front,
         message.to.machine,
         message.round,
-        words::request(&message.request, EPOCH_MS, state)
+        Under {
+            document: message.document,
+            what: format_args!("{words}")
+        }
     )
 }
 

@@ -3,8 +3,10 @@
 //! A world runs in one thread and has one seed. All random decisions use the same generator, and all events go through the same queue. So
 //! the same seed always gives exactly the same run.
 //!
-//! [`World`] has more methods in the modules of its parts: `client`, `mix`, `front`, `background`, `membership`, `network`, `faults`, `rest` and `trace`.
+//! [`World`] has more methods in the modules of its parts: `client`, `mix`, `front`, `background`, `membership`, `network`, `faults`,
+//! `ring`, `rest` and `trace`.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use linearizability::Entry;
@@ -18,6 +20,7 @@ use crate::kinds::Kind;
 use crate::node::Node;
 use crate::plan::Plan;
 use crate::queue::Queue;
+use crate::ring::{RingCounts, View};
 use crate::rng::Rng;
 use crate::slab::Slab;
 use crate::teeth::{ShellTooth, Wrong};
@@ -28,12 +31,11 @@ const END_US: u64 = 180_000_000;
 /// Most events of one world: far more than any needs.
 const STEPS_MAX: u64 = 3_000_000;
 
-/// A key and the nodes that hold it.
+/// A key and its place on the circle.
 #[derive(Debug)]
 pub(crate) struct KeyPlacement {
-    /// Nodes by rank. The first `homes` of them are the homes.
-    pub(crate) nodes: Vec<u8>,
-    pub(crate) names: Vec<Arc<str>>,
+    /// The seats of nodes, in the order in which a walk from there meets them.
+    pub(crate) seats: Vec<u8>,
     pub(crate) is_lock: bool,
     /// The key.
     pub(crate) key: Key,
@@ -110,6 +112,9 @@ pub(crate) struct World<'a> {
     /// Number of clients that are not done.
     pub(crate) busy_clients: usize,
     pub(crate) placements: Vec<KeyPlacement>,
+    /// The ring documents that are known to be chosen, in their order.
+    pub(crate) views: Vec<Rc<View>>,
+    pub(crate) ring_counts: RingCounts,
     pub(crate) trouble: Option<Trouble>,
     pub(crate) traced: bool,
     pub(crate) versions: Versions,
@@ -143,6 +148,8 @@ impl<'a> World<'a> {
             clients: Vec::new(),
             busy_clients: 0,
             placements: Vec::new(),
+            views: Vec::new(),
+            ring_counts: RingCounts::default(),
             trouble: None,
             traced: false,
             versions: Versions::default(),
@@ -180,25 +187,24 @@ impl<'a> World<'a> {
             self.nodes.push(Node::new(keys, incarnation));
             self.nodes[node].offset_ms = self.plan.offset_ms(&mut self.rng);
         }
+        // A fixed ring needs only the seats of one list, so only those positions are shuffled.
+        let needed = match self.kind.changes {
+            Some(_) => self.kind.nodes,
+            None => self.kind.nodes.min(2 * self.kind.homes - 1),
+        };
         for key in 0..keys {
-            let mut nodes: Vec<u8> = (0..self.kind.nodes).collect();
-            // Only the first `list` nodes are kept, so only those positions are shuffled.
-            for i in 0..usize::from(self.kind.list) {
-                let other = i + self.rng.index(nodes.len() - i);
-                nodes.swap(i, other);
+            let mut seats: Vec<u8> = (0..self.kind.nodes).collect();
+            for i in 0..usize::from(needed) {
+                let other = i + self.rng.index(seats.len() - i);
+                seats.swap(i, other);
             }
-            nodes.truncate(usize::from(self.kind.list));
-            let names = nodes.iter().map(|node| self.arena.text(u32::from(*node))).collect();
+            seats.truncate(usize::from(needed));
             let is_lock = self.kind.work.is_lock(key, keys);
             let name = self.arena.text(u32::from(crate::front::small_key(key)));
             let key = if is_lock { Key::lock(&name) } else { Key::data(&name) };
-            self.placements.push(KeyPlacement {
-                nodes,
-                names,
-                is_lock,
-                key,
-            });
+            self.placements.push(KeyPlacement { seats, is_lock, key });
         }
+        self.add_first_view();
         for front in 0..usize::from(self.plan.fronts) {
             let incarnation = self.new_incarnation();
             let offset_ms = self.plan.offset_ms(&mut self.rng);
@@ -207,6 +213,7 @@ impl<'a> World<'a> {
                 .coordinator(incarnation, self.plan.limits, seed ^ front as u64);
             self.fronts.push(Front::new(coordinator, offset_ms));
             self.background_soon(front);
+            self.ring_pass_soon(front);
         }
         self.acquaint();
         let clients = u32::from(self.plan.clients).min(self.limits.clients);
@@ -349,6 +356,8 @@ impl<'a> World<'a> {
                 raised,
                 status,
             } => self.node_told(front, (start, pass), node, clock, raised, *status),
+            SimEvent::RingAtNode { node, what } => self.ring_at_node(usize::from(node), what),
+            SimEvent::RingAtFront { front, start, what } => self.ring_at_front(usize::from(front), start, what),
             SimEvent::NodePlan { front, start } => self.node_plan(front, start),
             SimEvent::Strike(nemesis) => self.strike(nemesis),
             SimEvent::Heal(heal) => self.heal(heal),
@@ -360,9 +369,10 @@ impl<'a> World<'a> {
     fn defer(&mut self, what: SimEvent) -> Option<SimEvent> {
         let node = match &what {
             SimEvent::Arrive(message) => Some(message.node),
-            SimEvent::Commit { node, .. } | SimEvent::Hello { node, .. } | SimEvent::NodeAsk { node, .. } => {
-                Some(*node)
-            }
+            SimEvent::Commit { node, .. }
+            | SimEvent::Hello { node, .. }
+            | SimEvent::NodeAsk { node, .. }
+            | SimEvent::RingAtNode { node, .. } => Some(*node),
             _ => None,
         };
         if let Some(node) = node.map(|node| &mut self.nodes[usize::from(node)])
@@ -388,6 +398,7 @@ impl<'a> World<'a> {
             | SimEvent::HelloBack { front, .. }
             | SimEvent::NodePass { front, .. }
             | SimEvent::NodeTold { front, .. }
+            | SimEvent::RingAtFront { front, .. }
             | SimEvent::NodePlan { front, .. } => {
                 let front = &mut self.fronts[usize::from(*front)];
                 if front.paused {

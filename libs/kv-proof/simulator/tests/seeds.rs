@@ -6,7 +6,7 @@ use simulator::{Counts, Failure, Kind, Runner, Spec, Sweep, TEETH, Wrong, comman
 
 /// Worlds that once failed, each with its mistake. Three older mistakes have no seed here: `a write-back asked a node that held the state
 /// already`, and two with fences. The kinds `plain` and `fences` reveal them.
-const REGRESSIONS: [(&str, u64, &str); 7] = [
+const REGRESSIONS: [(&str, u64, &str); 9] = [
     (
         "fences",
         59,
@@ -34,6 +34,16 @@ const REGRESSIONS: [(&str, u64, &str); 7] = [
         317,
         "an acquisition that was made and is over was told as refused to who asked again",
     ),
+    (
+        "ring-absent",
+        7_000_049,
+        "a node that had slept remembered the former bearers of three names, and their present ones were taken for lost disks",
+    ),
+    (
+        "ring-promises",
+        798_299_366_000_000_498,
+        "while joint, the new nodes took a swap at a reserved ballot that lay below a promise of the old ones",
+    ),
 ];
 
 /// Time for fresh seeds in seconds, on all cores together. `SIMULATE_SEC` overrides it.
@@ -54,7 +64,7 @@ fn spec(kind: &str, seed: u64, wrong: Option<Wrong>) -> Spec {
 fn assert_clean(runner: &mut Runner, spec: &Spec) -> Counts {
     runner
         .run(spec)
-        .unwrap_or_else(|(failure, _)| panic!("{}", explain(spec, &failure).text))
+        .unwrap_or_else(|failed| panic!("{}", explain(spec, &failed.0).text))
 }
 
 #[test]
@@ -62,8 +72,8 @@ fn what_once_failed_stays_mended() {
     let mut runner = Runner::new();
     for (kind, seed, what) in REGRESSIONS {
         let spec = spec(kind, seed, None);
-        if let Err((failure, _)) = runner.run(&spec) {
-            panic!("again: {what}\n{}", explain(&spec, &failure).text);
+        if let Err(failed) = runner.run(&spec) {
+            panic!("again: {what}\n{}", explain(&spec, &failed.0).text);
         }
     }
 }
@@ -179,13 +189,31 @@ fn enough_operations_of_each_kind_succeed() {
     }
 }
 
+/// A clean run proves nothing of a situation that never occurs.
+#[test]
+fn rings_change_in_every_way_that_is_counted() {
+    let kinds = ["ring-rf", "ring-disks", "ring-asleep"].map(|name| Kind::named(name).unwrap());
+    let sweep = Sweep {
+        seeds: 60,
+        ..Sweep::new(kinds.to_vec(), FRESH_SEED)
+    };
+    let swept = sweep.run();
+    if let Some((spec, failure)) = swept.failures.first() {
+        panic!("{}", explain(spec, failure).text);
+    }
+    let mut counts = swept.counts.ring;
+    println!("{counts:?}");
+    assert!(counts.numbers().all(|number| *number > 0), "{:?}", swept.counts);
+    assert!(counts.completed > 2 * swept.counts.worlds, "{:?}", swept.counts);
+}
+
 /// The report of a failure has the command that replays it, its shortest history and a drawing. The command's world must fail as well.
 #[test]
 fn a_failure_is_explained_and_shrunk() {
     let wrong = Wrong::named("SmallQuorum").unwrap();
     let (kind, seed) = pinned(wrong).unwrap();
     let bitten = Spec::new(kind, seed, Some(wrong));
-    let (failure, _) = Runner::new().run(&bitten).unwrap_err();
+    let (failure, _) = *Runner::new().run(&bitten).unwrap_err();
     let report = explain(&bitten, &failure);
     assert!(report.text.contains(&command(&bitten)), "{}", report.text);
     if matches!(failure, Failure::History(_)) {

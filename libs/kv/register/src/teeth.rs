@@ -89,6 +89,8 @@ pub enum Tooth {
     OldPartitionsKept,
     /// A node that slept through a whole ring votes without being refilled.
     SleeperVotes,
+    /// A node that slept through a whole ring keeps its memory of the other nodes, though their names may have been given anew.
+    SleeperRemembers,
     /// An operation that moves to a newer ring document starts over, though a node may have taken its change.
     MovedWithoutLearning,
     /// While two lists vote, blind writes, reserved ballots and write-backs go without a prepare.
@@ -97,7 +99,7 @@ pub enum Tooth {
 
 impl Tooth {
     /// All of them.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 42] = [
         Self::EqualBallotPromised,
         Self::HintOverNewer,
         Self::ForgetWithoutFloor,
@@ -128,6 +130,18 @@ impl Tooth {
         Self::SmallQuorum,
         Self::SilenceIsNever,
         Self::ExpiryByOwnClock,
+        Self::OldQuorumWhileJoint,
+        Self::PromisesLeftBehind,
+        Self::FloorLeftBehind,
+        Self::SettledWithoutLook,
+        Self::CollectedWhileCopying,
+        Self::ForgottenWhileCopying,
+        Self::ForgottenWhileJoint,
+        Self::OldPartitionsKept,
+        Self::SleeperVotes,
+        Self::SleeperRemembers,
+        Self::MovedWithoutLearning,
+        Self::UnpreparedWhileJoint,
     ];
 }
 

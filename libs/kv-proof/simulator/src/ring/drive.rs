@@ -6,7 +6,7 @@ use std::rc::Rc;
 use register::change::{Answer, Command};
 use register::proposer::{Consistency, Operation, Outcome, Retry};
 use register::ring::{CopyKey, Document, Stage};
-use register::{RequestId, Standing};
+use register::{Request, RequestId, Standing};
 
 use super::look::Looking;
 use super::operator::Changes;
@@ -19,6 +19,8 @@ use crate::world::{Trouble, World};
 const JOINT_PASSES_MAX: u32 = 12;
 /// Share of the passes in which a coordinator reads the next document's register when a node holds a proposal.
 const READS_PROPOSAL_PER_MILLE: u32 = 300;
+/// Share of the copies that are made from pages, without reading the key again.
+const FROM_PAGES_PER_MILLE: u32 = 400;
 /// Where coordinators die: the share of those that do so between seeing a document chosen and telling anybody.
 const DIES_UNTOLD_PER_MILLE: u32 = 100;
 
@@ -53,7 +55,8 @@ impl World<'_> {
         following.driving.passes += 1;
         let mut reports = following.reports.iter().flatten();
         let is_proposed = reports.any(|report| report.has_proposal && report.document == view.id());
-        if is_proposed && self.rng.per_mille(READS_PROPOSAL_PER_MILLE) {
+        let is_settled = view.document.stage() == Stage::Settled;
+        if is_proposed && (self.calm && is_settled || self.rng.per_mille(READS_PROPOSAL_PER_MILLE)) {
             return self.choose_successor(front, Command::Get, Step::ReadSuccessor);
         }
         let next = match view.document.stage() {
@@ -75,8 +78,10 @@ impl World<'_> {
     /// Copies some keys. Returns the joint document when it is time for it.
     fn copy(&mut self, front: usize, view: &View, changes: &Changes) -> Option<Document> {
         for (key, ranked) in view.keys.iter().enumerate() {
-            if !ranked.lists.future_homes().is_empty() && self.chance(changes.copy_per_mille) {
-                self.begin_soon(front, small_key(key), Task::Copy(CopyKey::new(ranked.lists.clone())));
+            if ranked.lists.is_changing() && self.chance(changes.copy_per_mille) {
+                let task = self.copy_from_pages(view, key);
+                let task = task.unwrap_or_else(|| Task::Copy(CopyKey::new(ranked.lists.clone())));
+                self.begin_soon(front, small_key(key), task);
             }
         }
         let reports = &self.fronts[front].following.reports;
@@ -90,6 +95,27 @@ impl World<'_> {
         } else {
             None
         }
+    }
+
+    /// Now and then, a state that the pages of all old homes show goes straight to some node of the next list. That may be a spare, which
+    /// stands in for a future home that is away.
+    fn copy_from_pages(&mut self, view: &View, key: usize) -> Option<Task> {
+        let ranked = &view.keys[key];
+        let rank = self.rng.index(ranked.nodes.len());
+        if !self.rng.per_mille(FROM_PAGES_PER_MILLE) || rank < ranked.lists.homes() {
+            return None;
+        }
+        let shown = |node: &u8| {
+            let node = usize::from(*node);
+            let answers = self.nodes[node].votes() && self.takes(node, view.id());
+            let record = self.nodes[node].disk.record(key).filter(|_| answers)?;
+            Some((record.accepted, record.state.as_ref()?))
+        };
+        let homes = &ranked.nodes[..ranked.lists.homes()];
+        let (ballot, state) = shown(&homes[0]).filter(|first| homes.iter().all(|home| shown(home) == Some(*first)))?;
+        let state = state.clone();
+        let copy = Request::Copy { ballot, state };
+        Some(Task::Give { rank, copy })
     }
 
     pub(super) fn propose(&mut self, front: usize, next: Option<Document>) {
@@ -111,7 +137,14 @@ impl World<'_> {
             Step::Settle => Operation::settle(name, request, members),
             _ => {
                 let retry = Retry::Never(request);
-                Operation::new(name, command, retry, Consistency::Quorum, members, self.plan.read_repair)
+                Operation::new(
+                    name,
+                    command,
+                    retry,
+                    Consistency::Quorum,
+                    members,
+                    self.plan.read_repair,
+                )
             }
         };
         self.start_operation(front, small_key(key), operation, Owner::Driver(step));
@@ -130,9 +163,12 @@ impl World<'_> {
             (Answer::Swapped { .. }, Step::Propose(own)) => Ok(*own),
             (Answer::Absent, Step::ReadSuccessor) => return,
             (Answer::Value { value, .. }, _) => Document::from_json(value).map_err(|error| error.to_string()),
-            (Answer::NotSwapped { current: Some(value), .. }, _) => {
-                Document::from_json(value).map_err(|error| error.to_string())
-            }
+            (
+                Answer::NotSwapped {
+                    current: Some(value), ..
+                },
+                _,
+            ) => Document::from_json(value).map_err(|error| error.to_string()),
             (other, _) => Err(format!("{other:?}")),
         };
         let id = match chosen {

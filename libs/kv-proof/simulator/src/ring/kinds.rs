@@ -13,6 +13,7 @@ const ANY: Changes = Changes {
     nodes: (3, 5),
     rf: (2, 2),
     leaving: (0, 3),
+    replaces_per_mille: 500,
     back_per_mille: 200,
     pass_ms: 80,
     begin_per_mille: 500,
@@ -34,7 +35,7 @@ const QUICK: Changes = Changes {
 /// Clients, faults and background work at the pace of [`ANY`].
 const PACE: Tilt = Tilt {
     background_ms: Some(200),
-    think_ms: Some(40),
+    think_ms: Some(10),
     fault_pause_ms: Some(800),
     fault_lasts_ms: Some(400),
     ..Tilt::NONE
@@ -58,7 +59,7 @@ const RING: Kind = Kind {
     nodes: 6,
     keys: (2, 6),
     fronts: (2, 4),
-    calls: (20, 60),
+    calls: (30, 90),
     changes: Some(ANY),
     tilt: PACE,
     ..Kind::DEFAULT
@@ -137,7 +138,7 @@ pub(crate) const KINDS: &[Kind] = &[
         always: "wb",
         nemeses: "ulrsck",
         tilt: Tilt {
-            think_ms: Some(200),
+            think_ms: Some(60),
             fault_pause_ms: Some(1_500),
             fault_lasts_ms: Some(100),
             ..PACE
@@ -158,11 +159,13 @@ pub(crate) const KINDS: &[Kind] = &[
         always: "r",
         nemeses: "lusic",
         changes: Some(Changes {
-            abandon_per_mille: 150,
+            abandon_per_mille: 80,
+            pass_ms: 30,
             ..QUICK
         }),
         tilt: Tilt {
-            fault_pause_ms: Some(150),
+            fault_pause_ms: Some(400),
+            background_ms: Some(50),
             fault_lasts_ms: Some(100),
             ..BRISK
         },
@@ -258,10 +261,10 @@ pub(crate) const KINDS: &[Kind] = &[
     Kind {
         name: "ring-promises",
         about: "swaps that one node takes are given up, and the ring changes before another coordinator uses its reserved ballot",
-        keys: (3, 6),
-        fronts: (3, 3),
-        clients: (3, 3),
-        calls: (20, 40),
+        keys: (6, 10),
+        fronts: (2, 2),
+        clients: (2, 2),
+        calls: (60, 120),
         work: Work {
             get: 30,
             put: 0,
@@ -275,19 +278,39 @@ pub(crate) const KINDS: &[Kind] = &[
         changes: Some(Changes {
             nodes: (3, 3),
             leaving: (2, 2),
+            replaces_per_mille: 1_000,
+            back_per_mille: 0,
             copy_per_mille: 1_000,
+            join_per_mille: 400,
             ..QUICK
         }),
         tilt: Tilt {
-            requests: &[lost(Sort::Accept, 250)],
+            requests: &[
+                Burden {
+                    rank: Some(0),
+                    ..lost(Sort::Accept, 450)
+                },
+                Burden {
+                    rank: Some(1),
+                    ..lost(Sort::Accept, 450)
+                },
+                Burden {
+                    rank: Some(0),
+                    ..lost(Sort::Read, 500)
+                },
+                Burden {
+                    rank: Some(0),
+                    ..lost(Sort::Prepare, 200)
+                },
+            ],
             limits: Some(Limits {
                 deadline_ms: 25,
                 phase_ms: 25,
                 spare_after_ms: 8,
                 backoff_ms: 4,
             }),
-            background_ms: Some(2_000),
-            think_ms: Some(100),
+            background_ms: Some(4_000),
+            think_ms: Some(10),
             loyal_per_mille: Some(1_000),
             ..BRISK
         },

@@ -51,7 +51,10 @@ impl World<'_> {
             Question::Probe => {}
             Question::Adopt if self.nodes[node].full => return,
             Question::Adopt => self.adopt(node, asked.under),
-            Question::Ballots if !self.takes(node, asked.under) => return _ = self.reject(node, front),
+            Question::Ballots if !self.takes(node, asked.under) => {
+                self.reject(node, front);
+                return;
+            }
             Question::Ballots => {
                 let disk = &self.nodes[node].disk;
                 let accepted = |key| disk.record(key).map(|record| record.accepted).unwrap_or_default();
@@ -79,13 +82,18 @@ impl World<'_> {
 
     fn report(&self, node: usize) -> Report {
         let disk = &self.nodes[node].disk;
-        let proposal = disk.record(self.successor_slot());
         Report {
             document: disk.document(),
             has_records: disk.records.iter().any(Option::is_some),
-            has_proposal: proposal.is_some_and(|record| record.state.as_ref().is_some_and(|state| state.value.is_some())),
+            has_proposal: self.has_proposal(node),
             status: disk.status.clone(),
         }
+    }
+
+    /// Whether a node has accepted a proposal for the next document.
+    pub(crate) fn has_proposal(&self, node: usize) -> bool {
+        let record = self.nodes[node].disk.record(self.successor_slot());
+        record.is_some_and(|record| record.state.as_ref().is_some_and(|state| state.value.is_some()))
     }
 
     fn adopt(&mut self, node: usize, id: DocumentId) {

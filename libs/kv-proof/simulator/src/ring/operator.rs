@@ -9,8 +9,6 @@ use crate::plan::between;
 use crate::time::US_PER_MS;
 use crate::world::World;
 
-/// Share of the newcomers that take the seat of a node that leaves in the same change.
-const REPLACES_PER_MILLE: u32 = 500;
 /// Share of the requests before which a node outside the ring gets a new disk, if it was not told that it has left.
 const EMPTIED_PER_MILLE: u32 = 300;
 /// How long the operator takes for that, in microseconds.
@@ -27,6 +25,8 @@ pub struct Changes {
     pub rf: (u8, u8),
     /// Fewest and most nodes that leave in one change, beyond those that the next ring has no room for.
     pub leaving: (u8, u8),
+    /// Share of the newcomers that take the seat of a node that leaves in the same change.
+    pub replaces_per_mille: u32,
     /// Share of the changes that lead back to the ring before.
     pub back_per_mille: u32,
     /// Longest pause between two passes of a driver, in milliseconds.
@@ -106,7 +106,7 @@ impl World<'_> {
             let node = outside.swap_remove(self.rng.index(outside.len()));
             let is_free = |seat: &usize| nodes.iter().all(|node| usize::from(number(&node.seat)) != *seat);
             let mut seats: Vec<usize> = vacated.iter().copied().filter(is_free).collect();
-            if seats.is_empty() || !self.rng.per_mille(REPLACES_PER_MILLE) {
+            if seats.is_empty() || !self.rng.per_mille(changes.replaces_per_mille) {
                 seats = all.clone().filter(is_free).collect();
             }
             let seat = seats[self.rng.index(seats.len())];

@@ -118,7 +118,7 @@ pub fn adopt(
         status.peers.retain(|peer| document.ring.member(&peer.name).is_some());
     }
     let has_missed_a_ring = own_number < document.formed_from;
-    if has_missed_a_ring {
+    if has_missed_a_ring && !bites(Tooth::SleeperRemembers) {
         // A name may have left and come back meanwhile. The memory of its former node would make the present one look like a lost disk.
         status.peers.clear();
     }
