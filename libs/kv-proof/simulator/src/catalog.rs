@@ -60,7 +60,7 @@ pub const TEETH: &[Catalogued] = &[
     protocol(Tooth::ExpiryByOwnClock, &["ttl"], true),
     protocol(Tooth::OldQuorumWhileJoint, &["ring-gaps"], true),
     protocol(Tooth::PromisesLeftBehind, &["ring-promises"], false),
-    protocol(Tooth::FloorLeftBehind, &["ring-asleep"], true),
+    protocol(Tooth::FloorLeftBehind, &["ring-asleep"], false),
     protocol(Tooth::SettledWithoutLook, &["ring-gaps"], true),
     protocol(Tooth::CollectedWhileCopying, &["ring-gaps"], true),
     protocol(Tooth::ForgottenWhileCopying, &["ring-hints"], true),

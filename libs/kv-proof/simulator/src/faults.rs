@@ -195,7 +195,11 @@ impl World<'_> {
             .into_iter()
             .flatten();
         let is_tolerated = rings.all(|ring| ring.may_be_missing() > 0);
-        !view.members.contains(node) || is_tolerated && self.all_members_vote() && view.members.iter().all(is_current)
+        if !view.members.contains(node) {
+            // Until a member has stored the end of the change, only the old nodes can tell that it was chosen.
+            return view.settled.iter().any(is_current);
+        }
+        is_tolerated && self.all_members_vote() && view.members.iter().all(is_current)
     }
 
     fn fill_disk(&mut self, node: usize, lasts_us: u64) -> bool {

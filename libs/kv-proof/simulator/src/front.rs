@@ -205,6 +205,14 @@ impl World<'_> {
 
     /// Commits the current state of the key again.
     pub(crate) fn settle(&mut self, front: usize, key: u16) {
+        // Where the ring changes, passes follow each other without end. Settling a key once per pass would pile up duels that nobody wins.
+        let is_settling = |machine: &Machine| {
+            (usize::from(machine.front), machine.key) == (front, key)
+                && matches!(machine.running, Running::Operation(_, Owner::Background))
+        };
+        if self.kind.changes.is_some() && !self.machines().ids(is_settling).is_empty() {
+            return;
+        }
         let members = self.members(front, usize::from(key));
         let request = RequestId(u64::from(self.new_number()));
         let name = self.key_name(front, usize::from(key));

@@ -36,12 +36,12 @@ const REGRESSIONS: [(&str, u64, &str); 9] = [
     ),
     (
         "ring-absent",
-        7_000_049,
+        7_000_033,
         "a node that had slept remembered the former bearers of three names, and their present ones were taken for lost disks",
     ),
     (
         "ring-promises",
-        798_299_366_000_000_498,
+        7_010_722,
         "while joint, the new nodes took a swap at a reserved ballot that lay below a promise of the old ones",
     ),
 ];

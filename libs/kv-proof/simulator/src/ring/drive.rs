@@ -10,7 +10,7 @@ use register::{Request, RequestId, Standing};
 
 use super::look::Looking;
 use super::operator::Changes;
-use super::view::{NodeSet, View};
+use super::view::{NodeSet, Ranked, View};
 use crate::front::{Owner, small_key};
 use crate::task::Task;
 use crate::world::{Trouble, World};
@@ -89,7 +89,12 @@ impl World<'_> {
             let report = reports[node].as_ref();
             report.is_some_and(|report| report.document == view.id() && report.status.standing == Standing::Voting)
         };
-        let is_ready = NodeSet(view.members.0 & !view.settled.0).iter().all(votes);
+        // No node is refilled while joint, so a next list that needs one for its quorum has to wait for it here.
+        let has_quorum = |ranked: &Ranked| {
+            let ranks = (0..ranked.nodes.len()).filter(|rank| votes(usize::from(ranked.nodes[*rank])));
+            ranked.lists.is_future_quorum(ranks)
+        };
+        let is_ready = NodeSet(view.members.0 & !view.settled.0).iter().all(votes) && view.keys.iter().all(has_quorum);
         if is_ready && (self.calm || self.rng.per_mille(changes.join_per_mille)) {
             view.document.join()
         } else {
