@@ -9,6 +9,7 @@ mod export;
 mod lock;
 mod received;
 mod request;
+mod ring;
 mod rules;
 pub mod schema;
 mod token;
@@ -22,5 +23,8 @@ pub use export::{ExportItem, ExportPage, ExportQuery};
 pub use lock::{AcquireQuery, LockAnswer, OkAnswer, ReleaseQuery, RenewQuery};
 pub use received::{CasRequest, DeleteQuery, IgnoredField, Operation, ReceivedBatch, ReceivedOp};
 pub use request::{ParseRequestNameError, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
+pub use ring::{
+    ChangeEnd, MAX_RING_NODES, NodeDescription, NodeEntry, NodeRole, RingBody, RingNode, RingPhase, RingStatus,
+};
 pub use rules::*;
 pub use token::Token;
