@@ -1,5 +1,6 @@
 //! `dronedispatch backup` and `restore`.
 
+mod changing_ring;
 mod drill;
 mod mistakes;
 

@@ -1,6 +1,6 @@
 //! Three kvstores and two kvfronts as real programs, with a proxy on every connection between them, and the faults that tests can cause.
 //!
-//! Tests refer to nodes by number: stores 0 to 2, fronts 0 and 1. Blocking work, such as starting a program, runs where it delays neither
+//! Tests refer to nodes by number: stores 0 to 2 (and more that may join), fronts 0 and 1. Blocking work, such as starting a program, runs where it delays neither
 //! the proxies nor the clients.
 
 use std::collections::BTreeSet;
@@ -151,6 +151,23 @@ impl Cluster {
             cluster.front_is_ready(front).await;
         }
         cluster
+    }
+
+    /// Starts further stores, which are in no ring, until there are so many.
+    pub(crate) async fn start_spare_stores(&mut self, stores: usize) {
+        for n in self.stores.len()..stores {
+            let mut store = Place::new(self.dir.path(), &name(n), store_settings(self.dir.path(), n));
+            let addr = store.start(START_KVSTORE);
+            self.stores.push(store);
+            for wires in &mut self.wires {
+                wires.push(Proxy::start(addr).await);
+            }
+        }
+    }
+
+    /// The URL under which a store joins the ring. All fronts whose `BACKENDS` do not name the store use it.
+    pub(crate) fn shared_url(&self, store: usize) -> String {
+        format!("http://{}", self.wires[0][store].addr)
     }
 
     pub(crate) fn kill_store(&mut self, n: usize) {
@@ -331,10 +348,10 @@ impl Cluster {
         let mut last = Value::Null;
         let begun = Instant::now();
         loop {
-            let mut whole = true;
+            let (mut whole, mut epoch) = (true, None);
             for front in 0..FRONTS {
                 let view = self.view(front).await;
-                if !self.is_whole(&view) {
+                if !self.is_whole(&view) || *epoch.get_or_insert_with(|| view["epoch"].clone()) != view["epoch"] {
                     whole = false;
                     last = view;
                 }
@@ -350,12 +367,17 @@ impl Cluster {
         }
     }
 
-    /// True if all stores are up and vote, no report is about a store before it lost its disk, and no hints are left.
+    /// True if all stores are up and vote, no report is about a store before it lost its disk, no change of the ring is under way,
+    /// and no hints are left.
     fn is_whole(&self, view: &Value) -> bool {
         let nodes = view["nodes"].as_array().map_or(&[][..], Vec::as_slice);
         let is_of_today = |node: &Value| node["incarnation"].as_str().is_some_and(|is| !self.lost.contains(is));
         let well = |node: &Value| node["up"] == true && node["standing"] == "voting" && is_of_today(node);
-        nodes.len() == STORES && nodes.iter().all(well) && view["hints_waiting"] == 0
+        let is_at_rest = view["phase"] == "settled" && view["change"]["tidying"] == false;
+        (STORES..=self.stores.len()).contains(&nodes.len())
+            && is_at_rest
+            && nodes.iter().all(well)
+            && view["hints_waiting"] == 0
     }
 }
 
@@ -378,7 +400,7 @@ fn backends(wires: &[Proxy]) -> String {
     wires.iter().enumerate().map(entry).collect::<Vec<_>>().join(",")
 }
 
-fn name(store: usize) -> String {
+pub(crate) fn name(store: usize) -> String {
     format!("store{store}")
 }
 

@@ -7,7 +7,7 @@
 //!   `shared`: the clients' common state. `machine`: how busy the machine is.
 //! - `record`: the history of one key. `retired`: keys that are no longer used. `judge`: checks a history.
 //! - `kills`, `partitions`, `disks`, `clocks`, `deletes`: one fault after the other. `soak`: all faults at random, for any length of time.
-//!   `syncs`: a disk that fails to sync. `on_etcd`: the same clients with the other engine.
+//!   `rings`: its changes of the ring. `syncs`: a disk that fails to sync. `on_etcd`: the same clients with the other engine.
 //!
 //! The seed determines the faults and the operations, but not the timing of the processes. After a violation, its history, a timeline and a
 //! drawing are in `target/tmp/`, and the test prints their paths.
@@ -28,6 +28,7 @@ mod partitions;
 mod proxy;
 mod record;
 mod retired;
+mod rings;
 mod shared;
 mod soak;
 mod syncs;

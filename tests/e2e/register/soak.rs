@@ -1,14 +1,16 @@
-//! All faults at random, one at a time, for any length of time: `scripts/soak`.
+//! All faults at random, one at a time, while the ring changes again and again, for any length of time: `scripts/soak`.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
+use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::cluster::STORES;
+use super::cluster::FRONTS;
 use super::proxy::Wire;
+use super::rings::{ALL_STORES, Change, Ring};
 use super::syncs::{self, FailingSyncs};
 use super::{ANSWERED_AGAIN_WITHIN, Scene, report};
 use crate::process::setting;
@@ -25,11 +27,13 @@ const CI_SEED: u64 = 1;
 const FAULT_MS: std::ops::Range<u64> = 500..5_000;
 /// Pause after the cluster has recovered, in milliseconds.
 const REST_MS: std::ops::Range<u64> = 200..1_500;
+/// Time from the beginning of a change to its fault, in milliseconds, unless the fault waits for the joint phase.
+const COPYING_MS: std::ops::Range<u64> = 0..500;
 
 /// On a failing disk, one of this many syncs fails.
 const FAILS_EVERY: std::ops::Range<u32> = 1..30;
 
-/// A fault of one node.
+/// A fault of one program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
     Killed,
@@ -39,9 +43,13 @@ enum Fault {
     Replaced,
     /// Some of its syncs fail.
     Failing,
+    FrontKilled,
+    FrontPaused,
 }
 
-const FAULTS: [Fault; 6] = [
+const FAULTS: [Fault; 8] = [
+    Fault::FrontKilled,
+    Fault::FrontPaused,
     Fault::Killed,
     Fault::Paused,
     Fault::Isolated,
@@ -54,13 +62,54 @@ const FAULTS: [Fault; 6] = [
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            Self::Killed => "killed",
-            Self::Paused => "paused",
-            Self::Isolated => "isolated",
-            Self::NotHeard => "not heard",
-            Self::Replaced => "replaced",
-            Self::Failing => "failing",
+            Self::Killed => "kvstore killed",
+            Self::Paused => "kvstore paused",
+            Self::Isolated => "kvstore isolated",
+            Self::NotHeard => "kvstore not heard",
+            Self::Replaced => "kvstore replaced",
+            Self::Failing => "kvstore failing",
+            Self::FrontKilled => "kvfront killed",
+            Self::FrontPaused => "kvfront paused",
         })
+    }
+}
+
+impl Fault {
+    const fn is_of_a_front(self) -> bool {
+        matches!(self, Self::FrontKilled | Self::FrontPaused)
+    }
+}
+
+/// How the changes of the ring went.
+#[derive(Debug, Default)]
+struct Changes {
+    completed: u32,
+    abandoned: u32,
+    /// Faults by the phase that was last seen before them.
+    faults: BTreeMap<String, u32>,
+}
+
+impl Changes {
+    /// Begins a change in three rounds of four, and returns when it is time for the fault.
+    async fn begin(&mut self, scene: &Scene, ring: &Ring, rng: &mut StdRng) -> Option<Change> {
+        if rng.random_ratio(1, 4) {
+            return None;
+        }
+        let (change, front) = (Change::random(ring.clone(), rng), rng.random_range(0..FRONTS));
+        change.begin(&scene.cluster, front).await;
+        let wanted = if rng.random() {
+            "joint"
+        } else {
+            scene
+                .load
+                .go_on(Duration::from_millis(rng.random_range(COPYING_MS)))
+                .await;
+            "copying"
+        };
+        let phase = Change::reaches(&scene.cluster, front, wanted).await;
+        report(&format!("           {change}: {phase}"));
+        *self.faults.entry(phase).or_default() += 1;
+        Some(change)
     }
 }
 
@@ -90,23 +139,44 @@ pub(crate) async fn run() {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut scene = Scene::start("soak", seed).await;
     let mut tallies: BTreeMap<Fault, Tally> = BTreeMap::new();
+    scene.cluster.start_spare_stores(ALL_STORES).await;
+    scene.cluster.whole().await;
+    let (mut ring, mut changes) = (Ring::of(&scene.cluster).await, Changes::default());
     let begun = Instant::now();
     while begun.elapsed() < span {
-        let (fault, node) = (faults[rng.random_range(0..faults.len())], rng.random_range(0..STORES));
-        let lasting = Duration::from_millis(rng.random_range(FAULT_MS));
         scene.load.watch_gaps();
+        let change = changes.begin(&scene, &ring, &mut rng).await;
+        let fault = faults[rng.random_range(0..faults.len())];
+        let victims = match &change {
+            _ if fault.is_of_a_front() => (0..FRONTS).collect(),
+            Some(change) => change.stores(),
+            None => ring.stores.clone(),
+        };
+        let node = victims.into_iter().choose(&mut rng).expect("a ring has nodes");
+        let fronts: Vec<usize> = (0..FRONTS).filter(|n| !fault.is_of_a_front() || *n != node).collect();
+        let lasting = Duration::from_millis(rng.random_range(FAULT_MS));
         let errors = strike(&mut scene, fault, node, &mut rng).await;
+        let abandons = change.is_some() && rng.random_ratio(1, 4);
+        if abandons {
+            Change::abandon(&scene.cluster, fronts[0]).await;
+        }
         scene.load.go_on(lasting).await;
         drop(errors);
         relieve(&mut scene, fault, node, &mut rng);
         let recovery = scene.cluster.whole().await;
         let (gap, allowed) = (
-            scene.load.longest_gap(&[0, 1]),
+            scene.load.longest_gap(&fronts),
             scene.load.allows(ANSWERED_AGAIN_WITHIN),
         );
+        ring = Ring::of(&scene.cluster).await;
+        match change.map(|change| change.has_led_to(&ring, abandons)) {
+            Some(true) => changes.completed += 1,
+            Some(false) => changes.abandoned += 1,
+            None => {}
+        }
         let at = begun.elapsed().as_secs_f64();
         report(&format!(
-            "{at:7.1} s  kvstore {node} {fault:<9} for {lasting:>6.1?}: longest gap {gap:>9.1?}, whole again {recovery:>9.1?} later"
+            "{at:7.1} s  {fault:<17} ({node}) for {lasting:>6.1?}: longest gap {gap:>9.1?}, whole again {recovery:>9.1?} later"
         ));
         if gap > ANSWERED_AGAIN_WITHIN {
             let slowest = scene.load.slowest();
@@ -126,6 +196,10 @@ pub(crate) async fn run() {
     }
     let summary = scene.load.stop().await.unwrap_or_else(|wrong| panic!("{wrong}"));
     report(&summary.to_string());
+    report(&format!(
+        "changes of the ring: {} completed, {} abandoned; their faults by phase: {:?}",
+        changes.completed, changes.abandoned, changes.faults
+    ));
     judge_gaps(&tallies);
 }
 
@@ -133,7 +207,7 @@ pub(crate) async fn run() {
 fn judge_gaps(tallies: &BTreeMap<Fault, Tally>) {
     for (fault, tally) in tallies {
         report(&format!(
-            "{:>4} times {fault:<9}: longest gap {:.1?}, longest recovery {:.1?}",
+            "{:>4} times {fault:<17}: longest gap {:.1?}, longest recovery {:.1?}",
             tally.faults, tally.longest_gap, tally.longest_recovery
         ));
     }
@@ -141,7 +215,7 @@ fn judge_gaps(tallies: &BTreeMap<Fault, Tally>) {
     for (fault, tally) in tallies {
         assert!(
             tally.longest_gap <= tally.allowed,
-            "a client was without an answer for {:?} with a kvstore {fault}, and {:?} are allowed; the slowest call then took {}",
+            "a client was without an answer for {:?} with a {fault}, and {:?} are allowed; the slowest call then took {}",
             tally.longest_gap,
             tally.allowed,
             tally.slowest
@@ -155,6 +229,8 @@ async fn strike(scene: &mut Scene, fault: Fault, node: usize, rng: &mut StdRng) 
     match fault {
         Fault::Killed => scene.cluster.kill_store(node),
         Fault::Paused => scene.cluster.pause_store(node),
+        Fault::FrontKilled => scene.cluster.kill_front(node),
+        Fault::FrontPaused => scene.cluster.pause_front(node),
         Fault::Isolated => scene.cluster.wire_store(node, Wire::CUT),
         Fault::NotHeard => scene.cluster.wire_store(node, Wire::NO_ANSWERS),
         Fault::Replaced => scene.cluster.lose_disk(node).await,
@@ -170,6 +246,8 @@ fn relieve(scene: &mut Scene, fault: Fault, node: usize, rng: &mut StdRng) {
     match fault {
         Fault::Killed | Fault::Replaced => scene.cluster.start_store(node),
         Fault::Paused => scene.cluster.resume_store(node),
+        Fault::FrontKilled => scene.cluster.start_front(node),
+        Fault::FrontPaused => scene.cluster.resume_front(node),
         Fault::Isolated | Fault::NotHeard => scene.cluster.wire_store(node, Wire::WHOLE),
         // These faults end by themselves, or the next process continues with what is there.
         Fault::Failing if rng.random() => scene.cluster.start_store(node),

@@ -14,7 +14,7 @@ use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::process::{Process, wait_until};
+use crate::process::{Process, dronedispatch, wait_until};
 use crate::system::{body, client, ok, send, turn};
 
 /// The archive for each released schema. The number is `PRAGMA user_version`.
@@ -25,15 +25,42 @@ const LATER_MS: i64 = 10 * 60 * 1_000;
 const READY_WITHIN: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn released_data_folders_open_whole() {
+async fn released_data_folders_open_whole_and_grow() {
     let _turn = turn().await;
     for archive in ARCHIVES {
         let (dir, manifest) = unpack(archive);
-        let programs = Programs::start(dir.path(), &manifest).await;
+        let mut programs = Programs::start(dir.path(), &manifest).await;
+        programs.compare_values(&manifest).await;
+        programs.compare_fences(&manifest).await;
+        programs.compare_orders(&manifest).await;
+
+        let _newcomers = grow(dir.path(), &[], async |words| {
+            dronedispatch(&[words, &["--url", &programs.front.url()]].concat()).await
+        })
+        .await;
+        // The newcomers have to stand in for it.
+        programs.stores[0].kill();
         programs.compare_values(&manifest).await;
         programs.compare_fences(&manifest).await;
         programs.compare_orders(&manifest).await;
     }
+}
+
+/// Adds two nodes to the ring of the archive in `dir`, with these further settings. `run` runs a command against it.
+async fn grow(
+    dir: &Path,
+    further: &[(&str, &str)],
+    run: impl AsyncFn(&[&str]) -> Result<String, String>,
+) -> [Process; 2] {
+    let path = |name: &str| dir.join(name).display().to_string();
+    let start = |file: &str| {
+        let settings = [("TEST_CLOCK_OFFSET_FILE", &*path("clock")), ("DB_FILE", &*path(file))];
+        Process::server("kvstore", &[&settings, further].concat())
+    };
+    let newcomers = [start("x.db"), start("y.db")];
+    let [x, y] = [("x", &newcomers[0]), ("y", &newcomers[1])].map(|(name, store)| format!("{name}={}", store.url()));
+    run(&["ring", "add", &x, &y]).await.expect("the ring grows");
+    newcomers
 }
 
 /// The files of an archive, and its manifest.
@@ -53,7 +80,7 @@ fn unpack(archive: &str) -> (TempDir, Value) {
 
 /// The programs that serve the folder, with the node names that `dronedispatch up` uses.
 struct Programs {
-    _stores: Vec<Process>,
+    stores: Vec<Process>,
     front: Process,
     gateway: Process,
     http: Client,
@@ -84,7 +111,7 @@ impl Programs {
             wait_until(READY_WITHIN, &url, async || ok(http.get(&url)).await).await;
         }
         Self {
-            _stores: stores,
+            stores,
             front,
             gateway,
             http,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{offset_after_ms, unpack};
+use super::{grow, offset_after_ms, unpack};
 use crate::installation::{Installation, Shop, TIMEOUT};
 use crate::process::wait_until;
 use crate::system::turn;
@@ -104,13 +104,26 @@ impl Archive {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn its_data_folder_opens_whole() {
+async fn its_data_folder_opens_whole_and_grows() {
     let _turn = turn().await;
     let (archive, shop) = (Archive::unpack(), Shop::start().await);
     let system = archive.start(&archive.dir.path().join("data"), &[]);
     archive.compare_kv(&system).await;
     archive.compare_webhooks(&system, &shop).await;
     archive.compare_workflows(&system, &shop).await;
+
+    let (secret, url) = (system.file("secret"), system.kv());
+    let closed = [("SECURE", "1"), ("SECRET", &*secret), ("KV_URL", &*url)];
+    let _newcomers = grow(archive.dir.path(), &closed, async |words| {
+        let printed = system.run(&[words, &["--url", &url]].concat(), "").await;
+        if printed.is_success {
+            Ok(printed.stdout)
+        } else {
+            Err(printed.stderr)
+        }
+    })
+    .await;
+    archive.compare_kv(&system).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
