@@ -1,4 +1,4 @@
-//! Runs a node: its HTTP interface and its health checks.
+//! Runs a node: its HTTP interface, its health checks and its sweep.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,6 +38,8 @@ impl Node {
             stopping.stopped().await;
             store.end_waits();
         });
+        let (store, stopping) = (self.store.clone(), shutdown.clone());
+        tokio::spawn(async move { store.keep_sweeping(stopping).await });
         let routes = http::all_routes(Arc::new(self.clone()), tasks.clone(), self.metrics.clone());
         serve_short_cuts(listener, routes, self.access.limits(), shutdown).await;
         tasks.stop().await;

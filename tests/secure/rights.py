@@ -34,7 +34,7 @@ TABLES = {
         (r"\w+ /kv/", "kv drone"),  # refused as an empty key
         (r"\w+ /(kv|kv/.+|lock/.+|explain/x|watch)", "kv"),
     ],
-    "kvstore_a": [(r"GET /ready/voting", PUBLIC), (r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock).*", "")],
+    "kvstore_a": [(r"GET /ready/voting", PUBLIC), (r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock|status).*", "")],
     "distributor": [
         (r"GET /api/v1/distribution/without-creator", STAFF),
         (r"GET /api/v1/(distribution|destinations|reporting)/.*", f"customer {STAFF}"),

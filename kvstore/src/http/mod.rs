@@ -7,18 +7,17 @@ mod batch;
 mod internal;
 mod ops;
 mod routes;
+mod status;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 
 use axum::extract::{DefaultBodyLimit, State};
-use axum::http::{Method, StatusCode};
-use register::Standing;
-use serde::Serialize;
+use axum::http::Method;
 use service::Tasks;
 use service::auth::Right;
-use service::http::{ApiError, Json, Routes, Server, ShortCut, ShortCuts, health};
+use service::http::{ApiError, Routes, Server, ShortCut, ShortCuts, health};
 use service::metrics::Metrics;
 
 use crate::node::Node;
@@ -55,6 +54,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .post("/internal/page", Right::Replicate, internal::page)
         .post("/internal/scan", Right::Replicate, internal::scan)
         .post("/internal/node", Right::Replicate, internal::node)
+        .post("/internal/ring", Right::Replicate, internal::ring)
         .post("/internal/hashes", Right::Replicate, internal::hashes)
         .post("/internal/changes", Right::Replicate, internal::changes)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_QUESTION_BYTES)));
@@ -62,10 +62,11 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .post("/kv/batch", Right::Admin, batch::batch)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
     let checks = tasks.clone();
-    let voting = move |State(node): State<Arc<Node>>| std::future::ready(ready_and_voting(&node, &checks));
+    let voting = move |State(node): State<Arc<Node>>| std::future::ready(status::ready_and_voting(&node, &checks));
     let routes = Routes::new()
         .get("/health", Right::Public, health)
         .get("/ready/voting", Right::Public, voting)
+        .get("/status", Right::Admin, status::status)
         .get("/kv", Right::Admin, routes::scan)
         // Keys may be called "cas" or "batch", so these paths give only POST to the call.
         .post("/kv/cas", Right::Admin, routes::cas)
@@ -79,21 +80,6 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .merge(batch)
         .with_state(node);
     Server::new(tasks, metrics, body_limit_bytes, guard).with_short_cuts(routes, short_cuts)
-}
-
-#[derive(Serialize)]
-struct Voting {
-    status: &'static str,
-}
-
-/// `/ready/voting`: like `/ready`, but only while the node counts for quorums. A rolling restart waits for it before it stops the next node.
-fn ready_and_voting(node: &Node, tasks: &Tasks) -> (StatusCode, Json<Voting>) {
-    let readiness = tasks.readiness();
-    let (code, status) = match node.store().progress().standing {
-        Standing::Voting => (readiness.status_code(), readiness.status),
-        _ => (StatusCode::SERVICE_UNAVAILABLE, "not voting"),
-    };
-    (code, Json(Voting { status }))
 }
 
 fn key_routes(path: &str) -> Routes<Arc<Node>> {

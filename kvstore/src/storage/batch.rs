@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use register::change::{self, Answer, Command};
 use register::message::{Reply, Request};
-use register::{Ballot, Key, RequestId, acceptor};
+use register::{Ballot, Key, RequestId, Standing, acceptor};
 
 use super::error::StoreError;
 use super::job::Origin;
 use super::node_row::NodeRow;
+use super::placement::{Placement, STALE};
 use super::rows::{self, KeyChange, KeyRow, Stored};
 use super::view::View;
 
@@ -23,7 +24,8 @@ const MAX_LOCAL_TRIES: usize = 3;
 pub(crate) struct Changes {
     /// Records after the batch, sorted by key.
     pub(crate) slots: Vec<(Key, KeyChange)>,
-    /// Every accepted state, in order. A state that the same batch replaced is included, because it may have been chosen.
+    /// The accepted states for the feed, in order. A state that the same batch replaced is included, because it may have been chosen.
+    /// Copies are no news, and the ring's own keys are not for watchers.
     pub(crate) accepted: Vec<(Key, Arc<Stored>)>,
 }
 
@@ -34,15 +36,17 @@ pub(crate) struct Batch<'a> {
     keys: HashMap<Key, KeyChange>,
     accepted: Vec<(Key, Arc<Stored>)>,
     view: &'a View,
+    placement: &'a Placement,
 }
 
 impl<'a> Batch<'a> {
-    pub(crate) fn new(node: NodeRow, view: &'a View) -> Self {
+    pub(crate) fn new(node: NodeRow, view: &'a View, placement: &'a Placement) -> Self {
         Self {
             node,
             keys: HashMap::new(),
             accepted: Vec::new(),
             view,
+            placement,
         }
     }
 
@@ -55,22 +59,27 @@ impl<'a> Batch<'a> {
     }
 
     pub(crate) fn decide(&mut self, from: Origin, key: &Key, request: &Request) -> Reply {
+        if self.placement.is_stale(key.as_text()) {
+            return Placement::stale_reply();
+        }
         let slot = match slot(&mut self.keys, self.view, key) {
             Ok(slot) => slot,
             Err(reason) => return Reply::Failed { reason },
         };
         let (record, floor) = (slot.now.as_ref().map(|stored| &stored.record), self.node.floor);
-        let decision = match from {
-            Origin::Coordinator => acceptor::decide_as(self.node.standing, record, floor, request),
-            Origin::Local => acceptor::decide(record, floor, request),
+        let standing = match from {
+            Origin::Coordinator(_) => self.node.standing,
+            Origin::Local => Standing::Voting,
         };
+        let decision = self.placement.rules().decide(standing, record, floor, request);
         match decision.change {
             acceptor::Change::Nothing => {}
             acceptor::Change::Put(record) => {
                 self.node.commit += 1;
                 let before = accepted(slot.now.as_deref());
                 let stored = Arc::new(Stored::new(record, self.node.commit));
-                if stored.record.accepted != before {
+                slot.is_copy = matches!(request, Request::Copy { .. });
+                if stored.record.accepted != before && !slot.is_copy && !key.is_ring() {
                     self.accepted.push((key.clone(), Arc::clone(&stored)));
                 }
                 slot.now = Some(stored);
@@ -94,6 +103,10 @@ impl<'a> Batch<'a> {
         command: &Command,
         request: RequestId,
     ) -> Result<Answer, StoreError> {
+        if self.placement.is_stale(key.as_text()) {
+            let reason = STALE.to_owned();
+            return Err(StoreError::Failed { reason });
+        }
         let mut ballot = clock.ballot();
         for _ in 0..MAX_LOCAL_TRIES {
             let slot = slot(&mut self.keys, self.view, key).map_err(|reason| StoreError::Failed { reason })?;
@@ -138,6 +151,7 @@ fn slot<'a>(keys: &'a mut HashMap<Key, KeyChange>, view: &View, key: &Key) -> Re
             was_accepted: accepted(now.as_deref()),
             now,
             changed: false,
+            is_copy: false,
         };
         keys.insert(key.clone(), slot);
     }

@@ -1,5 +1,7 @@
 //! Errors of requests that the store did not serve.
 
+use std::fmt;
+
 use register::ballot::SkewError;
 use register::{Ballot, Epoch};
 
@@ -37,15 +39,30 @@ pub enum StoreError {
 
 /// The sender's ring is not the node's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "another ring: BACKENDS or RF of the sender (epoch {sender:016x}) are not those this node was set up with (epoch {own:016x}); give every \
-     kvfront the same BACKENDS and RF, or, if all of them were changed on purpose, start every kvstore once with ADOPT_RING=1",
-    sender = .sender.0,
-    own = .own.0
-)]
 pub struct RingError {
     /// The node's ring.
     pub own: Epoch,
     /// The sender's.
     pub sender: Epoch,
+    /// The number of the node's ring document, if it stores one.
+    pub document: Option<u64>,
+}
+
+impl fmt::Display for RingError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (own, sender) = (self.own.0, self.sender.0);
+        match self.document {
+            None => write!(
+                f,
+                "another ring: BACKENDS or RF of the sender (epoch {sender:016x}) are not those this node was set up with (epoch \
+                 {own:016x}); give every kvfront the same BACKENDS and RF, or, if all of them were changed on purpose, start every kvstore \
+                 once with ADOPT_RING=1"
+            ),
+            Some(number) => write!(
+                f,
+                "another ring: this node has ring document {number} (epoch {own:016x}), the sender has epoch {sender:016x}; a kvfront of \
+                 this cluster catches up by itself, unless its release is older than ring documents"
+            ),
+        }
+    }
 }

@@ -160,6 +160,11 @@ impl Feed {
         self.moved.subscribe()
     }
 
+    /// Makes all watchers look again, though nothing was appended.
+    pub(crate) fn wake(&self) {
+        self.moved.send_modify(|_| ());
+    }
+
     /// Ends all waits: the node is stopping.
     pub(crate) fn end_waits(&self) {
         self.moved.send_replace(true);

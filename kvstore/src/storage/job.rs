@@ -3,16 +3,18 @@
 use register::change::{Answer, Command};
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
+use register::ring::Adoption;
 use register::{Epoch, Key, RequestId};
 use tokio::sync::oneshot;
 
 use super::error::StoreError;
+use super::placement::RingState;
 
 /// Who sent a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// A coordinator. The answer depends on the node's standing.
-    Coordinator,
+    /// A coordinator under this epoch. The answer depends on the node's standing.
+    Coordinator(Epoch),
     /// This node's own KV API. It always works, because it acts on one replica, outside the cluster's guarantee.
     Local,
 }
@@ -38,6 +40,15 @@ pub(crate) enum Job {
         request: NodeRequest,
         epoch: Epoch,
         answer: oneshot::Sender<Result<(bool, NodeStatus), StoreError>>,
+    },
+    /// Take a ring document, if one is given, and tell the state of the ring.
+    Ring {
+        adoption: Option<Box<Adoption>>,
+        answer: oneshot::Sender<Result<RingState, StoreError>>,
+    },
+    /// Do one step of the sweep, and tell whether partitions are still stale.
+    Sweep {
+        answer: oneshot::Sender<Result<bool, StoreError>>,
     },
     /// Try a commit, to learn whether the disk works again.
     Probe {
@@ -68,6 +79,8 @@ impl Job {
             Self::Decide { answer, .. } => drop(answer.send(Err(error()))),
             Self::Change { answer, .. } => drop(answer.send(Err(error()))),
             Self::Node { answer, .. } => drop(answer.send(Err(error()))),
+            Self::Ring { answer, .. } => drop(answer.send(Err(error()))),
+            Self::Sweep { answer } => drop(answer.send(Err(error()))),
             Self::Probe { answer } => drop(answer.send(Err(error()))),
             Self::Stop => {}
             #[cfg(test)]
@@ -96,6 +109,15 @@ impl CommitError {
     pub(super) fn reason(&self) -> &str {
         let (Self::Nothing(reason) | Self::Unknown(reason)) = self;
         reason
+    }
+}
+
+impl From<CommitError> for StoreError {
+    fn from(error: CommitError) -> Self {
+        match error {
+            CommitError::Nothing(reason) => Self::Failed { reason },
+            CommitError::Unknown(reason) => Self::Unknown { reason },
+        }
     }
 }
 

@@ -32,6 +32,8 @@ pub struct StoreMetrics {
     /// Records stored as hints for another node.
     pub hints: Gauge,
     pub(crate) voting: Gauge,
+    ring_document: Gauge,
+    stale_partitions: Gauge,
     heap_bytes: Gauge,
     heap_live_bytes: Gauge,
 }
@@ -63,6 +65,11 @@ impl StoreMetrics {
             records: gauge("records", "Records held, tombstones and promises included"),
             hints: gauge("hints", "Records held for another node"),
             voting: gauge("voting", "1 while the node counts for all its keys, else 0"),
+            ring_document: gauge("ring_document", "Number of the node's ring document"),
+            stale_partitions: gauge(
+                "stale_partitions",
+                "Partitions whose records the node is dropping after a change of the ring",
+            ),
             heap_bytes: gauge("heap_bytes", "Bytes of the segments that records are kept in"),
             heap_live_bytes: gauge("heap_live_bytes", "Bytes of the records in them that count"),
         }
@@ -80,6 +87,11 @@ impl StoreMetrics {
 
     pub(crate) fn show_standing(&self, standing: Standing) {
         self.voting.set((standing == Standing::Voting).into());
+    }
+
+    pub(crate) fn show_ring(&self, document: u64, stale_partitions: u32) {
+        self.ring_document.set(saturating(document));
+        self.stale_partitions.set(stale_partitions.into());
     }
 
     pub(crate) fn show_records(&self, records: u64, hints: u64) {

@@ -6,8 +6,9 @@
 //! - A change is atomic. If the disk is full or fails, the batch is answered with `Failed`, nothing has changed, and the node continues.
 //! - Readers see committed records only, and never an older record after a newer one.
 //! - After a restart, clean or not, everything that was answered is there: records, promises, floor, incarnation, commit number, standing,
-//!   ring and peers. The node's clock resumes above every ballot it knows.
+//!   ring document and peers. The node's clock resumes above every ballot it knows.
 //! - A coordinator gets answers according to the node's standing, and never a record of one moment together with the standing of another.
+//! - A request is decided under the ring document that it was sent under, or not at all.
 //!
 //! Every change of a record gets its own number (`commit`), which grows by one. A transaction takes as many numbers as it changes records,
 //! so that a page of a list can end anywhere and resume by number alone.
@@ -18,8 +19,10 @@
 //! - `log`: the commit log, where every commit goes first. `heap`: the files that hold the records from then on. `checkpoint`: keeps
 //!   SQLite's own log short.
 //! - `view`: the committed state that readers see. `cache`: the LRU cache. `reader`: reads that may wait for the disk. `pages`: lists.
+//! - `placement`: the node's ring document. `adoption`: taking a newer one. `sweep`: dropping what the ring has taken from the node.
 //! - `tree`: the hash tree. `feed`: recent changes.
 
+mod adoption;
 mod batch;
 mod cache;
 mod checkpoint;
@@ -34,12 +37,14 @@ mod node_job;
 mod node_row;
 mod open;
 mod pages;
+mod placement;
 mod reader;
 mod reading;
 mod recovery;
 mod rows;
 mod schema;
 mod shared;
+mod sweep;
 #[cfg(test)]
 mod tests;
 mod thread;
@@ -55,9 +60,10 @@ use std::time::Duration;
 use register::change::{Answer, Command};
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
+use register::ring::Adoption;
 use register::{Epoch, Key, RequestId};
 use service::clock::WallClock;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 
 pub use cache::CacheLimits;
@@ -68,6 +74,7 @@ pub use metrics::StoreMetrics;
 pub use node_job::MAX_PEERS;
 pub use open::OpenError;
 pub use pages::{MAX_PAGE_BYTES, Page, ScanPage};
+pub use placement::{Placement, RingState};
 pub use rows::Stored;
 pub use view::Progress;
 
@@ -105,7 +112,7 @@ pub struct StoreOptions {
     pub wall: WallClock,
     /// The incarnation for a new database: random, never used before.
     pub new_incarnation: u64,
-    /// Forget the ring that the node belongs to, and join that of the next coordinator.
+    /// Forget the ring that the node belongs to, and join that of the next coordinator. An error for a node with a ring document.
     pub adopt_ring: bool,
     /// The metrics to update.
     pub metrics: StoreMetrics,
@@ -130,6 +137,7 @@ pub struct Store {
     clock: NodeClock,
     metrics: StoreMetrics,
     health: Arc<Health>,
+    has_stale: Arc<Notify>,
     writer: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
 
@@ -144,12 +152,18 @@ impl Store {
         let mut opened = open::open(path, &fingerprints, options.new_incarnation, options.adopt_ring)?;
         let readers = open::open_readers(path).map_err(|source| OpenError::of_sqlite(path, source))?;
         let readers = Readers::new(readers);
-        let Loaded { found, node, peers } = opened.loaded;
+        let Loaded {
+            found,
+            node,
+            peers,
+            placement,
+        } = opened.loaded;
         let view = Arc::new(View::new(
             options.cache,
             Unapplied::none(node),
             found.index,
             fingerprints,
+            Arc::clone(&placement),
         ));
         let tree = Arc::new(SharedTree::new(found.tree));
         let feed = Arc::new(Feed::new(node.incarnation, node.commit));
@@ -161,8 +175,6 @@ impl Store {
                 "this machine's clock is behind what this node has stored; writes may be refused as skewed"
             );
         }
-        options.metrics.show_records(node.records, node.hints);
-        options.metrics.show_standing(node.standing);
         options.metrics.show_heap(found.heap.bytes(), view.live_bytes());
         tracing::info!(
             standing = ?node.standing,
@@ -170,9 +182,10 @@ impl Store {
             incarnation = node.incarnation,
             commit = node.commit,
             epoch = ?node.epoch,
+            document = placement.number(),
             "the database is open"
         );
-        let health = Arc::default();
+        let (health, has_stale) = (Arc::default(), Arc::default());
         let checkpoint_seconds = options.metrics.checkpoint_seconds.clone();
         let checkpoints = Checkpoints::start(path, &mut opened.writer, checkpoint_seconds, Arc::clone(&health))?;
         let shared = Box::new(Shared {
@@ -184,8 +197,10 @@ impl Store {
             clock: clock.clone(),
             metrics: options.metrics.clone(),
             health: Arc::clone(&health),
+            has_stale: Arc::clone(&has_stale),
             _lock: opened.lock,
         });
+        shared.announce(&node, &placement);
         let writer = Writer::new(shared, opened.writer, checkpoints, found.heap, node, peers);
         let (jobs, queue) = mpsc::channel(QUEUE_JOBS);
         let thread = std::thread::Builder::new()
@@ -202,6 +217,7 @@ impl Store {
             clock,
             metrics: options.metrics,
             health,
+            has_stale,
             writer,
         })
     }
@@ -218,6 +234,18 @@ impl Store {
         self.view.progress()
     }
 
+    /// The node's place in the ring as of the last commit.
+    #[must_use]
+    pub fn placement(&self) -> Arc<Placement> {
+        self.view.placement()
+    }
+
+    /// How many records the node stores as of the last commit, stale ones included.
+    #[must_use]
+    pub fn records(&self) -> u64 {
+        self.view.unapplied().node.records
+    }
+
     /// What is wrong with the disk. `None` if the last commit succeeded and none hangs.
     #[must_use]
     pub fn trouble(&self) -> Option<Trouble> {
@@ -228,10 +256,10 @@ impl Store {
     /// allowed here, but [`Self::answer`] does not wait for the writer.
     ///
     /// # Errors
-    /// [`StoreError::Closed`], or [`StoreError::Unknown`] if the requests may have taken effect. Each request that was certainly not stored
-    /// is a [`Reply::Failed`] instead.
-    pub async fn decide(&self, requests: Vec<(Key, Request)>) -> Result<Vec<Reply>, StoreError> {
-        self.decide_for(Origin::Coordinator, requests).await
+    /// [`StoreError::Closed`]; [`StoreError::Ring`] if the node is not under the sender's document when their turn comes; or
+    /// [`StoreError::Unknown`] if the requests may have taken effect. Otherwise a request that was not stored is a [`Reply::Failed`].
+    pub async fn decide(&self, sender: Epoch, requests: Vec<(Key, Request)>) -> Result<Vec<Reply>, StoreError> {
+        self.decide_for(Origin::Coordinator(sender), requests).await
     }
 
     /// Like [`Self::decide`], but for this node's own KV API and independent of the standing. Outside the cluster's guarantee.
@@ -276,15 +304,21 @@ impl Store {
         self.ask(|answer| Job::Node { request, epoch, answer }).await
     }
 
+    /// Takes a ring document if one is given and it is newer, durably. Returns the state afterwards.
+    ///
+    /// # Errors
+    /// [`StoreError::Unknown`] if the document may have been taken. After any other error nothing was changed.
+    pub async fn ring(&self, adoption: Option<Adoption>) -> Result<RingState, StoreError> {
+        let adoption = adoption.map(Box::new);
+        self.ask(|answer| Job::Ring { adoption, answer }).await
+    }
+
     /// Checks that a sender belongs to this node's ring.
     ///
     /// # Errors
     /// If it belongs to another one.
     pub fn compare_ring(&self, sender: Epoch) -> Result<(), RingError> {
-        match self.view.progress().epoch {
-            Some(own) if own != sender => Err(RingError { own, sender }),
-            _ => Ok(()),
-        }
+        self.view.compare_ring(sender)
     }
 
     /// Makes this ring the node's own, durably, if the node votes but belongs to no ring yet.

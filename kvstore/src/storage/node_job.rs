@@ -6,7 +6,7 @@ use register::hashing::HashTree;
 use register::membership::{self, DropRecords, NodeRequest, NodeStatus};
 use register::{Ballot, Epoch, Key, Standing};
 
-use super::error::{RingError, StoreError};
+use super::error::StoreError;
 use super::heap::HeapError;
 use super::job::CommitError;
 use super::node_row;
@@ -36,27 +36,18 @@ impl Writer {
         epoch: Epoch,
     ) -> Result<(bool, NodeStatus), StoreError> {
         let before = self.node.status(&self.peers);
-        if let Some(own) = before.epoch.filter(|own| *own != epoch) {
-            return Err(RingError { own, sender: epoch }.into());
-        }
+        self.placement.compare(before.epoch, epoch)?;
         let decision = membership::decide(&before, request, rand::random(), epoch);
         let mut after = decision.status.unwrap_or_else(|| before.clone());
         if after.epoch.is_none() && counts(after.standing) {
             // The node was started with `adopt_ring`, so it joins the sender's ring.
             after.epoch = Some(epoch);
         }
-        if after.peers.len() > MAX_PEERS {
-            let reason = format!("peers: {} to remember; at most {MAX_PEERS} are", after.peers.len());
-            return Err(StoreError::Failed { reason });
-        }
+        check_peers(&after)?;
         if after == before && decision.drop == DropRecords::None {
             return Ok((decision.done, before));
         }
-        match self.watched(|writer| writer.commit_node(&after, decision.drop)) {
-            Ok(()) => {}
-            Err(CommitError::Nothing(reason)) => return Err(StoreError::Failed { reason }),
-            Err(CommitError::Unknown(reason)) => return Err(StoreError::Unknown { reason }),
-        }
+        self.watched(|writer| writer.commit_node(&after, decision.drop))?;
         if (before.standing, before.epoch, before.incarnation) != (after.standing, after.epoch, after.incarnation) {
             tracing::info!(
                 standing = ?after.standing,
@@ -138,7 +129,8 @@ impl Writer {
             let found: Vec<(Key, i64)> = found.collect::<Result<_, _>>()?;
             let Some((last, commit)) = found.last() else { break };
             (after_commit, after_key) = (*commit, last.as_text().to_owned());
-            for (key, _) in &found {
+            // Stale records are left to the sweep.
+            for (key, _) in found.iter().filter(|(key, _)| !self.placement.is_stale(key.as_text())) {
                 let stored = match self.shared.view.known(key).read(key) {
                     Ok(Some(stored)) => stored,
                     Ok(None) => {
@@ -164,6 +156,15 @@ impl Writer {
         dropped.tree = Some(tree);
         Ok(dropped)
     }
+}
+
+/// Rejects a status that remembers too many nodes.
+pub(super) fn check_peers(status: &NodeStatus) -> Result<(), StoreError> {
+    if status.peers.len() > MAX_PEERS {
+        let reason = format!("peers: {} to remember; at most {MAX_PEERS} are", status.peers.len());
+        return Err(StoreError::Failed { reason });
+    }
+    Ok(())
 }
 
 /// Whether coordinators count the answers of a node with this standing.

@@ -7,7 +7,7 @@ use register::{Ballot, Epoch, HlcTime, Standing};
 use rusqlite::types::Type;
 use rusqlite::{Connection, Row, params};
 
-use super::rows::{ballot_from_sql, ballot_to_sql, unreadable, unsigned};
+use super::rows::{ListedRow, ballot_from_sql, ballot_to_sql, unreadable, unsigned};
 
 /// The row of table `node`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,6 +98,13 @@ impl NodeRow {
         self.standing = status.standing;
         self.epoch = status.epoch;
         self.floor = status.floor;
+    }
+
+    /// Notes that these records are dropped.
+    pub(crate) fn count_out(&mut self, dropped: &[ListedRow]) {
+        let hints = dropped.iter().filter(|row| row.is_hint).count();
+        self.records = self.records.saturating_sub(dropped.len() as u64);
+        self.hints = self.hints.saturating_sub(hints as u64);
     }
 
     /// Notes that the heap has every record: the log is empty and continues at this position.

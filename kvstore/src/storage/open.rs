@@ -10,6 +10,7 @@ mod tests;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
@@ -20,8 +21,9 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavio
 use super::heap::{self, Fingerprints, Heap, HeapError};
 use super::log;
 use super::node_row::{self, NodeRow};
+use super::placement::Placement;
 use super::reader::THREADS;
-use super::schema::{self, APPLICATION_ID, SCHEMA_VERSION};
+use super::schema::{self, APPLICATION_ID, OLDEST_VERSION, SCHEMA_VERSION};
 
 /// How long the integrity check at start may take. It covers only part of a large database. The start also reads the keys and ballots of
 /// all records to build the hash tree. Damage found later fails only the request that runs into it.
@@ -78,13 +80,26 @@ pub enum OpenError {
     },
     /// It was written by another version of this program.
     #[error(
-        "DB_FILE {path:?}: has schema version {found}, this program knows {SCHEMA_VERSION}; use the program that wrote it"
+        "DB_FILE {path:?}: has schema version {found}, this program knows {OLDEST_VERSION} to {SCHEMA_VERSION}; use the program that wrote it"
     )]
     OtherSchema {
         /// The database file.
         path: PathBuf,
         /// Its schema version.
         found: i32,
+    },
+    /// `ADOPT_RING` was given to a node that has a ring document.
+    #[error(
+        "ADOPT_RING is 1, but DB_FILE {path:?} holds ring document {number} as node {name}; it applies only to a ring that has never been \
+         changed. Start without ADOPT_RING, and change the ring with `dronedispatch ring`"
+    )]
+    HasDocument {
+        /// The database file.
+        path: PathBuf,
+        /// The number of its document.
+        number: u64,
+        /// The node's name there.
+        name: Arc<str>,
     },
     /// It is damaged.
     #[error(
@@ -201,8 +216,8 @@ pub(crate) fn open(
             source: ErrorKind::PermissionDenied.into(),
         });
     }
-    let fresh = recognise(&connection, path, sqlite)?;
-    if fresh {
+    let content = recognise(&connection, path, sqlite)?;
+    if content == Content::Nothing {
         if let Some((_, segment)) = heap::segments_beside(path).map_err(heap_error)?.pop() {
             let detail = format!("it is empty, and {segment:?} has records of one that was here");
             return Err(OpenError::Corrupt {
@@ -215,6 +230,17 @@ pub(crate) fn open(
         check_integrity(&connection, path, sqlite)?;
     }
     prepare_writer(&connection).map_err(sqlite)?;
+    if content == Content::OldSchema {
+        schema::migrate(&mut connection).map_err(sqlite)?;
+    }
+    let placement = Placement::read(&connection).map_err(|error| heap_error(error.into()))?;
+    if forget_ring && let Some(place) = placement.place() {
+        return Err(OpenError::HasDocument {
+            path: path.to_owned(),
+            number: place.document.number,
+            name: Arc::clone(&place.name),
+        });
+    }
     let loaded = load(path, &connection, fingerprints, false, |node, peers| {
         node.begin(peers);
         if forget_ring {
@@ -237,6 +263,7 @@ pub(crate) struct Loaded {
     pub(crate) found: heap::Opened,
     pub(crate) node: NodeRow,
     pub(crate) peers: Vec<Peer>,
+    pub(crate) placement: Arc<Placement>,
 }
 
 /// Opens the heap, applies the commit log, and applies `change` to the node's row, all durably. For `is_read` see [`Heap::open`].
@@ -252,6 +279,7 @@ pub(crate) fn load(
     let replayed = log::replay(&transaction, &mut found, fingerprints)?;
     let before = NodeRow::read(&transaction)?;
     let peers = node_row::read_peers(&transaction)?;
+    let placement = Arc::new(Placement::read(&transaction)?);
     let mut node = before;
     change(&mut node, &peers);
     if node != before {
@@ -262,7 +290,12 @@ pub(crate) fn load(
     }
     found.index.apply(&found.heap.keep());
     match found.index.missing() {
-        0 => Ok(Loaded { found, node, peers }),
+        0 => Ok(Loaded {
+            found,
+            node,
+            peers,
+            placement,
+        }),
         keys => Err(HeapError::Damaged {
             path: path.to_owned(),
             what: format!("or incomplete: {keys} keys have no record in the segments beside it"),
@@ -393,12 +426,21 @@ fn look_at_header(path: &Path) -> Result<Header, OpenError> {
     Ok(if is_ours { Header::Ours } else { Header::Unknown })
 }
 
-/// Returns true for an empty database and false for a kvstore's. Refuses anything else.
+/// What a usable database holds.
+#[derive(Debug, PartialEq, Eq)]
+enum Content {
+    Nothing,
+    /// A kvstore's tables that have to be migrated.
+    OldSchema,
+    CurrentSchema,
+}
+
+/// Tells an empty database from a kvstore's. Refuses anything else.
 fn recognise(
     connection: &Connection,
     path: &Path,
     sqlite: impl Fn(rusqlite::Error) -> OpenError + Copy,
-) -> Result<bool, OpenError> {
+) -> Result<Content, OpenError> {
     let application: i32 = connection
         .pragma_query_value(None, "application_id", |row| row.get(0))
         .map_err(sqlite)?;
@@ -409,8 +451,9 @@ fn recognise(
         .query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))
         .map_err(sqlite)?;
     match (application, tables) {
-        (0, 0) => Ok(true),
-        (APPLICATION_ID, 1..) if version == SCHEMA_VERSION => Ok(false),
+        (0, 0) => Ok(Content::Nothing),
+        (APPLICATION_ID, 1..) if version == SCHEMA_VERSION => Ok(Content::CurrentSchema),
+        (APPLICATION_ID, 1..) if version == OLDEST_VERSION => Ok(Content::OldSchema),
         (APPLICATION_ID, 1..) => Err(OpenError::OtherSchema {
             path: path.to_owned(),
             found: version,

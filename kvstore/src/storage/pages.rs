@@ -1,7 +1,7 @@
 //! Lists: pages of records in key order or commit order.
 //!
 //! SQLite provides the order, from a snapshot of table `keys`. The records come from the heap, or from the commit log if the heap does not
-//! have them yet.
+//! have them yet. No list has keys of stale partitions, and only [`List::Keys`] has the ring's own keys.
 
 use std::collections::HashSet;
 use std::ops::{Bound, ControlFlow, Range};
@@ -16,6 +16,7 @@ use rusqlite::{Connection, Params, params};
 use super::heap::{Fingerprint, HeapError, IndexEntry, RecordLocation, Segments, Window};
 use super::log::Unapplied;
 use super::node_row::NodeRow;
+use super::placement::Placement;
 use super::rows::{self, Stored, unsigned};
 use super::view::View;
 
@@ -117,6 +118,8 @@ pub(crate) struct RecordSnapshot<'a> {
     view: &'a View,
     /// The records that the heap did not have shortly before that transaction began.
     unapplied: Arc<Unapplied>,
+    /// The node's place at the moment of `unapplied`.
+    placement: Arc<Placement>,
 }
 
 /// The order of a list.
@@ -154,11 +157,22 @@ impl<'a> RecordSnapshot<'a> {
         keys: &'a Connection,
         view: &'a View,
         unapplied: Arc<Unapplied>,
+        placement: Arc<Placement>,
     ) -> rusqlite::Result<Option<Self>> {
         // The heap gets newer records only when `turn` changes. Within a turn, some unapplied records may reach the heap, but they are
         // identical there.
         let is_same_turn = NodeRow::read(keys)?.turn == unapplied.node.turn;
-        Ok(is_same_turn.then_some(Self { keys, view, unapplied }))
+        Ok(is_same_turn.then_some(Self {
+            keys,
+            view,
+            unapplied,
+            placement,
+        }))
+    }
+
+    /// Whether a key belongs to a partition whose records count.
+    fn is_in_partition(&self, key: &str) -> bool {
+        !key.starts_with(Key::RING) && !self.placement.is_stale(key)
     }
 
     /// Calls `each` for the records of a list that `pick` selects, in order, until `each` or `pick` stops it. Returns true if the end of
@@ -442,7 +456,7 @@ pub(crate) fn read_scan(snapshot: &RecordSnapshot<'_>, range: &ScanRange, limit:
     let keys = KeyRange::new(&range.prefix, range.after.as_deref(), range.reverse);
     let (mut records, mut count) = (Vec::with_capacity(limit * SCAN_RECORD_BYTES), 0);
     let mut left = limit + 1;
-    let pick = |_: ListedKey<'_>| take_from(&mut left);
+    let pick = |next: ListedKey<'_>| take_from(&mut left, snapshot.is_in_partition(next.key));
     let collect = |found: ListedRecord<'_>| {
         if count >= limit || records.len() >= MAX_PAGE_BYTES {
             return Ok(ControlFlow::Break(()));
@@ -478,9 +492,10 @@ fn write_scan_record(found: ListedRecord<'_>, tell: &Partitions, to: Vec<u8>) ->
     written.map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)).into())
 }
 
-/// Selects the next `left` records, then stops.
-fn take_from(left: &mut usize) -> Pick {
+/// Selects the next `left` records that are listed, then stops.
+fn take_from(left: &mut usize, is_listed: bool) -> Pick {
     match left.checked_sub(1) {
+        Some(_) if !is_listed => Pick::Pass,
         Some(fewer) => {
             *left = fewer;
             Pick::Take
@@ -493,7 +508,13 @@ fn take_from(left: &mut usize) -> Pick {
 pub(crate) fn read_page(snapshot: &RecordSnapshot<'_>, list: &List, limit: usize) -> Result<Page, HeapError> {
     let (mut records, mut bytes) = (Vec::new(), 0);
     let mut left = limit + 1;
-    let pick = |_: ListedKey<'_>| take_from(&mut left);
+    let pick = |next: ListedKey<'_>| {
+        let is_listed = match list {
+            List::Keys { .. } => !snapshot.placement.is_stale(next.key),
+            _ => snapshot.is_in_partition(next.key),
+        };
+        take_from(&mut left, is_listed)
+    };
     let collect = |found: ListedRecord<'_>| {
         if records.len() >= limit || bytes >= MAX_PAGE_BYTES {
             return Ok(ControlFlow::Break(()));
@@ -569,7 +590,11 @@ impl Walk {
                 return Pick::Stop;
             }
             visited += 1;
-            self.visit(next)
+            if self.visit(next) && snapshot.is_in_partition(next.key) {
+                Pick::Take
+            } else {
+                Pick::Pass
+            }
         };
         let with_states = matches!(before, Self::Ended { .. });
         let collect = |found: ListedRecord<'_>| {
@@ -599,8 +624,8 @@ impl Walk {
     }
 
     /// Records the progress, and decides whether the record is selected.
-    fn visit(&mut self, next: ListedKey<'_>) -> Pick {
-        let is_wanted = match self {
+    fn visit(&mut self, next: ListedKey<'_>) -> bool {
+        match self {
             Self::Ended {
                 after_commit,
                 expired_at_ms,
@@ -612,8 +637,7 @@ impl Walk {
                 next.key.clone_into(after);
                 leaves.contains(&hashing::leaf_of_text(next.key))
             }
-        };
-        if is_wanted { Pick::Take } else { Pick::Pass }
+        }
     }
 }
 

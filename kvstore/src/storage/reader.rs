@@ -219,10 +219,10 @@ fn read_snapshot<T>(
             // This runs on a blocking thread.
             std::thread::sleep(SNAPSHOT_PAUSE);
         }
-        let unapplied = view.unapplied();
+        let (unapplied, placement) = view.unapplied_in_place();
         // Dropping it ends the transaction.
         let transaction = connection.transaction_with_behavior(TransactionBehavior::Deferred)?;
-        let Some(snapshot) = RecordSnapshot::new(&transaction, view, unapplied)? else {
+        let Some(snapshot) = RecordSnapshot::new(&transaction, view, unapplied, placement)? else {
             continue;
         };
         match read(&snapshot) {

@@ -1,16 +1,20 @@
 //! Calls that the store answers without the writer: records, pages, hashes, changes.
+//!
+//! A node never returns to an earlier ring document. So a list or hashes were read under the sender's document if
+//! [`Store::compare_ring`] passes both before and afterwards.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use register::message::{List, Reply, Request};
 use register::scan::ScanRange;
-use register::{Key, acceptor};
+use register::{Epoch, Key};
 
 use super::Store;
-use super::error::StoreError;
+use super::error::{RingError, StoreError};
 use super::feed::FeedPage;
 use super::pages::{Page, ScanPage};
+use super::placement::Placement;
 use super::reader::ReadTarget;
 use super::rows::Stored;
 use super::view::{Lookup, Lookups};
@@ -21,31 +25,36 @@ type RecordResult = Result<Option<Arc<Stored>>, StoreError>;
 impl Store {
     /// Answers a coordinator's reads in order, from memory or from the disk, according to the node's standing. Never waits for the writer.
     /// A record that cannot be read fails its own key only.
-    pub async fn answer(&self, reads: &[(Key, Request)]) -> Vec<Reply> {
+    ///
+    /// # Errors
+    /// When the node is not under the sender's document.
+    pub async fn answer(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Vec<Reply>, RingError> {
         let Lookups {
             digests,
             found,
             floor,
             standing,
-        } = self.view.look_up(reads);
+            placement,
+        } = self.view.look_up(sender, reads)?;
         let in_full = reads.iter().zip(&digests).filter(|(_, digest)| digest.is_none());
         let mut records = self
             .read_found(in_full.map(|((key, _), _)| key), found)
             .await
             .into_iter();
-        let reply = |((_, request), digest): (&(Key, Request), Option<u64>)| match digest {
+        let reply = |((key, request), digest): (&(Key, Request), Option<u64>)| match digest {
             Some(digest) => Reply::Digest(digest),
             None => match records.next().unwrap_or(Err(StoreError::Closed)) {
+                Ok(None) if placement.is_stale(key.as_text()) => Placement::stale_reply(),
                 Ok(stored) => {
                     let record = stored.as_deref().map(|stored| &stored.record);
-                    acceptor::decide_as(standing, record, floor, request).reply
+                    placement.rules().decide(standing, record, floor, request).reply
                 }
                 Err(error) => Reply::Failed {
                     reason: error.to_string(),
                 },
             },
         };
-        reads.iter().zip(digests).map(reply).collect()
+        Ok(reads.iter().zip(digests).map(reply).collect())
     }
 
     /// Completes the look-ups: reads the records that are on disk.
@@ -83,7 +92,7 @@ impl Store {
         found.into_iter().map(record).collect()
     }
 
-    /// The record of one key.
+    /// The record of one key; none while its partition is stale.
     ///
     /// # Errors
     /// When it cannot be read.
@@ -111,25 +120,38 @@ impl Store {
     /// The root of every partition of the hash tree, or the leaves of the given partitions, in their order.
     #[must_use]
     pub fn hashes(&self, partitions: Option<&[u16]>) -> Vec<u64> {
-        self.tree.hashes(partitions)
+        // The place first: the sweep clears the tree before it shows that nothing is stale.
+        let placement = self.view.placement();
+        self.tree.hashes(partitions, placement.stale())
     }
 
     /// The changes accepted after `after_commit` of this incarnation, at most `limit` of them. If there are none, it waits up to `wait` for
     /// the next one, unless too many calls wait already.
-    pub async fn changes(&self, incarnation: u64, after_commit: u64, limit: usize, wait: Duration) -> FeedPage {
+    ///
+    /// # Errors
+    /// As soon as the node is not under the sender's document.
+    pub async fn changes(
+        &self,
+        sender: Epoch,
+        incarnation: u64,
+        after_commit: u64,
+        limit: usize,
+        wait: Duration,
+    ) -> Result<FeedPage, RingError> {
         let deadline = tokio::time::Instant::now() + wait;
         let (place, mut moved) = (self.feed.place_to_wait(), self.feed.subscribe());
         let mut told = after_commit;
         loop {
             let stopping = *moved.borrow_and_update();
             let page = self.feed.page_after(incarnation, told, limit);
+            self.compare_ring(sender)?;
             if stopping || place.is_none() || page.lost || !page.changes.is_empty() {
-                return page;
+                return Ok(page);
             }
             told = page.commit;
             match tokio::time::timeout_at(deadline, moved.changed()).await {
                 Ok(Ok(())) => {}
-                Ok(Err(_)) | Err(_) => return page,
+                Ok(Err(_)) | Err(_) => return self.compare_ring(sender).map(|()| page),
             }
         }
     }

@@ -70,14 +70,20 @@ impl Shared {
             writer,
             checkpoints,
             readers,
-            loaded: Loaded { found, node, peers },
+            loaded:
+                Loaded {
+                    found,
+                    node,
+                    peers,
+                    placement,
+                },
         } = opened;
         self.clock.set_incarnation(node.incarnation);
         self.tree.replace(found.tree);
-        self.view.reset(Unapplied::none(node), found.index);
+        self.view
+            .reset(Unapplied::none(node), found.index, Arc::clone(&placement));
         self.feed.reset(node.incarnation, node.commit);
-        self.metrics.show_records(node.records, node.hints);
-        self.metrics.show_cache(self.view.cache_size());
+        self.announce(&node, &placement);
         self.readers.connect(readers);
         Writer::new(self, writer, checkpoints, found.heap, node, peers)
     }

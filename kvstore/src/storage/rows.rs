@@ -88,6 +88,39 @@ pub(crate) struct KeyChange {
     pub(crate) now: Option<Arc<Stored>>,
     /// False if the batch has only read it.
     pub(crate) changed: bool,
+    /// Its last change was a [copy](register::Request::Copy).
+    pub(crate) is_copy: bool,
+}
+
+impl KeyChange {
+    /// What the cache is to hold of the key. Copies come in bulk, and would evict the records that are in use.
+    pub(crate) fn to_cache(&self) -> Option<Arc<Stored>> {
+        self.now.as_ref().filter(|_| !self.is_copy).cloned()
+    }
+}
+
+/// What table `keys` says of a record. That is enough to drop it without reading it.
+#[derive(Debug)]
+pub(crate) struct ListedRow {
+    pub(crate) key: Key,
+    pub(crate) is_hint: bool,
+}
+
+impl ListedRow {
+    /// From the columns `key, hint_commit`.
+    pub(crate) fn of(row: &Row<'_>) -> rusqlite::Result<Self> {
+        Ok(Self {
+            key: key_of(row.get_ref(0)?.as_str()?)?,
+            is_hint: row.get::<_, Option<i64>>(1)?.is_some(),
+        })
+    }
+}
+
+/// The rows of the ring's own keys.
+pub(crate) fn ring_keys(connection: &Connection) -> rusqlite::Result<Vec<ListedRow>> {
+    let sql = "SELECT key, hint_commit FROM keys WHERE key >= ?1 AND key < char(unicode(?1) + 1)";
+    let mut statement = connection.prepare(sql)?;
+    statement.query_map([Key::RING.to_string()], ListedRow::of)?.collect()
 }
 
 #[cfg(test)]
@@ -100,6 +133,7 @@ impl KeyChange {
             was_accepted: Ballot::ZERO,
             now: Some(now),
             changed: true,
+            is_copy: false,
         }
     }
 }

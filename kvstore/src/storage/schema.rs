@@ -6,14 +6,16 @@ use super::node_row::NodeRow;
 
 /// `PRAGMA application_id` of our files: "DDKV".
 pub(crate) const APPLICATION_ID: i32 = 0x4444_4B56;
-/// `PRAGMA user_version`: the schema this code reads and writes, that of commit e4a77e0. A change needs a new version and a tested migration.
-pub(crate) const SCHEMA_VERSION: i32 = 4;
+/// `PRAGMA user_version`: the schema this code reads and writes. A change needs a new version and a tested migration.
+pub(crate) const SCHEMA_VERSION: i32 = 5;
+/// The oldest schema that [`migrate`] takes: that of commit e4a77e0, without `node.place`.
+pub(crate) const OLDEST_VERSION: i32 = 4;
 
 /// - `keys`: the records' keys; all else of a record lies in the heap ([`super::heap`]). The partial indexes list hints, and records that may
 ///   be collected, in the order of their commits; they cost nothing for other records.
 /// - `segments`: the heap's files, and how much of each counts.
 /// - `log`: the commit log ([`super::log`]).
-/// - `node`: one row, what the node knows of itself.
+/// - `node`: one row, what the node knows of itself. `place` is JSON ([`super::placement`]), and NULL until the ring changes.
 /// - `peers`: the other nodes of its ring as it last knew them.
 const TABLES: &str = "
     CREATE TABLE keys (
@@ -47,7 +49,8 @@ const TABLES: &str = "
         epoch INTEGER,
         log_start INTEGER NOT NULL DEFAULT 0,
         log_fresh INTEGER NOT NULL DEFAULT 0,
-        turn INTEGER NOT NULL DEFAULT 0
+        turn INTEGER NOT NULL DEFAULT 0,
+        place TEXT
     ) STRICT;
     CREATE TABLE peers (
         name TEXT NOT NULL PRIMARY KEY,
@@ -65,4 +68,14 @@ pub(crate) fn create(connection: &mut Connection, incarnation: u64) -> rusqlite:
     transaction.pragma_update(None, "user_version", SCHEMA_VERSION)?;
     transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
     transaction.commit()
+}
+
+/// Brings a database of [`OLDEST_VERSION`] to [`SCHEMA_VERSION`] in one transaction. A crash leaves one version or the other.
+pub(crate) fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    transaction.execute_batch("ALTER TABLE node ADD COLUMN place TEXT")?;
+    transaction.pragma_update(None, "user_version", SCHEMA_VERSION)?;
+    transaction.commit()?;
+    tracing::info!(from = OLDEST_VERSION, to = SCHEMA_VERSION, "the database was migrated");
+    Ok(())
 }

@@ -4,9 +4,13 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use tokio::sync::Notify;
+
 use super::feed::Feed;
 use super::health::Health;
 use super::metrics::StoreMetrics;
+use super::node_row::NodeRow;
+use super::placement::Placement;
 use super::reader::Readers;
 use super::tree::SharedTree;
 use super::view::View;
@@ -24,6 +28,21 @@ pub(crate) struct Shared {
     pub(crate) metrics: StoreMetrics,
     /// Informed of every commit, and of checkpoints that fail.
     pub(crate) health: Arc<Health>,
+    /// Starts the sweep.
+    pub(crate) has_stale: Arc<Notify>,
     /// Keeps other processes out for as long as this one may write.
     pub(crate) _lock: File,
+}
+
+impl Shared {
+    /// Tells the metrics and the sweep of a place that was stored or loaded.
+    pub(super) fn announce(&self, node: &NodeRow, placement: &Placement) {
+        self.metrics.show_records(node.records, node.hints);
+        self.metrics.show_standing(node.standing);
+        self.metrics.show_ring(placement.number(), placement.stale_partitions());
+        self.metrics.show_cache(self.view.cache_size());
+        if placement.stale().is_some() {
+            self.has_stale.notify_one();
+        }
+    }
 }

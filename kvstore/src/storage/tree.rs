@@ -2,7 +2,8 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use register::hashing::HashTree;
+use register::hashing::{HashTree, LEAVES_PER_PARTITION};
+use register::scan::Partitions;
 use register::{Ballot, Key};
 
 /// The tree. Its mutex is held for memory operations only.
@@ -27,22 +28,38 @@ impl SharedTree {
         *self.lock() = tree;
     }
 
+    /// Notes that these partitions hold nothing.
+    pub(crate) fn clear(&self, emptied: &Partitions) {
+        self.lock().clear(|partition| emptied.contains(partition));
+    }
+
     /// A copy of the tree (half a megabyte).
     pub(crate) fn copy(&self) -> HashTree {
         self.lock().clone()
     }
 
-    /// The root of every partition, or the leaves of the given partitions, in their order.
-    pub(crate) fn hashes(&self, partitions: Option<&[u16]>) -> Vec<u64> {
+    /// The root of every partition, or the leaves of the given partitions, in their order. Those of `stale` partitions are zero.
+    pub(crate) fn hashes(&self, partitions: Option<&[u16]>, stale: Option<&Partitions>) -> Vec<u64> {
+        let is_stale = |partition| stale.is_some_and(|stale| stale.contains(partition));
         let tree = self.lock();
-        match partitions {
-            None => tree.roots(),
-            Some(partitions) => partitions
-                .iter()
-                .flat_map(|partition| tree.leaves(usize::from(*partition)))
-                .copied()
-                .collect(),
-        }
+        let Some(partitions) = partitions else {
+            let roots = tree.roots().into_iter().enumerate();
+            return roots
+                .map(|(partition, root)| if is_stale(partition) { 0 } else { root })
+                .collect();
+        };
+        let leaves = |partition| {
+            if is_stale(partition) {
+                &[0; LEAVES_PER_PARTITION]
+            } else {
+                tree.leaves(partition)
+            }
+        };
+        partitions
+            .iter()
+            .flat_map(|partition| leaves(usize::from(*partition)))
+            .copied()
+            .collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, HashTree> {

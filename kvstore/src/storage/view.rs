@@ -19,11 +19,13 @@ use register::message::Request;
 use register::{Ballot, Epoch, Key, Standing};
 
 use super::cache::{Cache, CacheLimits};
+use super::error::RingError;
 use super::heap::{
     Fingerprint, Fingerprints, HeapChanges, HeapError, Index, IndexEntry, LiveRecords, RecordLocation, Segments,
 };
 use super::log::{Unapplied, UnappliedRecord};
 use super::node_row::NodeRow;
+use super::placement::Placement;
 use super::rows::Stored;
 
 /// The result of looking up a key.
@@ -59,6 +61,8 @@ pub(crate) struct Lookups {
     pub(crate) floor: Ballot,
     /// The node's standing, which says what these answers are worth.
     pub(crate) standing: Standing,
+    /// The rules to answer by, and the stale partitions. Their keys are [`Lookup::Missing`].
+    pub(crate) placement: Arc<Placement>,
 }
 
 /// The numbers that a node returns with every answer, as of its last commit.
@@ -89,15 +93,23 @@ struct Inner {
     /// Shared with readers of lists. It is copied if it changes while they use it.
     unapplied: Arc<Unapplied>,
     heap: Index,
+    placement: Arc<Placement>,
 }
 
 impl View {
     /// The view of a store whose heap has every record.
-    pub(crate) fn new(limits: CacheLimits, unapplied: Unapplied, heap: Index, fingerprints: Fingerprints) -> Self {
+    pub(crate) fn new(
+        limits: CacheLimits,
+        unapplied: Unapplied,
+        heap: Index,
+        fingerprints: Fingerprints,
+        placement: Arc<Placement>,
+    ) -> Self {
         let inner = Inner {
             cache: Cache::new(limits),
             unapplied: Arc::new(unapplied),
             heap,
+            placement,
         };
         Self {
             fingerprints,
@@ -105,30 +117,43 @@ impl View {
         }
     }
 
-    /// Looks up keys, together with the node's floor and standing.
-    pub(crate) fn look_up(&self, reads: &[(Key, Request)]) -> Lookups {
+    /// Looks up keys, together with the node's floor and standing, if the node is under the sender's document at that moment.
+    pub(crate) fn look_up(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Lookups, RingError> {
         let mut inner = self.lock();
+        inner.compare_ring(sender)?;
         let Progress { floor, standing, .. } = inner.progress();
         // A node that does not vote can answer only for some keys. Deciding which takes the full record, so a digest is not enough.
         let is_enough = |request: &Request| *request == Request::ReadDigest && standing == Standing::Voting;
         let (mut digests, mut found) = (Vec::with_capacity(reads.len()), Vec::with_capacity(reads.len()));
         for (key, request) in reads {
-            let digest = is_enough(request).then(|| inner.digest(key, &self.fingerprints));
+            let is_stale = inner.placement.is_stale(key.as_text());
+            let digest = (is_enough(request) && !is_stale).then(|| inner.digest(key, &self.fingerprints));
             let digest = digest.filter(|digest| *digest != 0);
             if digest.is_none() {
                 found.push(inner.known(key, &self.fingerprints));
             }
             digests.push(digest);
         }
-        Lookups {
+        Ok(Lookups {
             digests,
             found,
             floor,
             standing,
-        }
+            placement: Arc::clone(&inner.placement),
+        })
     }
 
-    /// Looks up a key.
+    /// Checks that a sender is under the node's document.
+    pub(crate) fn compare_ring(&self, sender: Epoch) -> Result<(), RingError> {
+        self.lock().compare_ring(sender)
+    }
+
+    /// The node's place in the ring.
+    pub(crate) fn placement(&self) -> Arc<Placement> {
+        Arc::clone(&self.lock().placement)
+    }
+
+    /// Looks up a key. A stale one is missing.
     pub(crate) fn known(&self, key: &Key) -> Lookup {
         self.lock().known(key, &self.fingerprints)
     }
@@ -149,6 +174,12 @@ impl View {
     /// The records that the heap does not have yet.
     pub(crate) fn unapplied(&self) -> Arc<Unapplied> {
         Arc::clone(&self.lock().unapplied)
+    }
+
+    /// The same, and the node's place at that moment.
+    pub(crate) fn unapplied_in_place(&self) -> (Arc<Unapplied>, Arc<Placement>) {
+        let inner = self.lock();
+        (Arc::clone(&inner.unapplied), Arc::clone(&inner.placement))
     }
 
     /// The index entries of keys and the segments they refer to; none if the heap may have received newer records since this turn.
@@ -188,11 +219,28 @@ impl View {
         }
     }
 
+    /// Publishes a commit that changed the node's place, and dropped these records from the heap.
+    pub(crate) fn show_place(&self, node: NodeRow, placement: Arc<Placement>, moves: &HeapChanges, dropped: &[Key]) {
+        let mut inner = self.lock();
+        Arc::make_mut(&mut inner.unapplied).node = node;
+        inner.placement = placement;
+        inner.heap.apply(moves);
+        for key in dropped {
+            inner.cache.remove(key);
+        }
+    }
+
+    /// Removes swept records from the cache. No look-up finds them meanwhile, because their partitions are stale.
+    pub(crate) fn evict<'a>(&self, swept: impl Iterator<Item = &'a Key>) {
+        let mut inner = self.lock();
+        swept.for_each(|key| inner.cache.remove(key));
+    }
+
     /// Replaces the whole state with what the files hold, after the writer lost track.
-    pub(crate) fn reset(&self, unapplied: Unapplied, heap: Index) {
+    pub(crate) fn reset(&self, unapplied: Unapplied, heap: Index, placement: Arc<Placement>) {
         let mut inner = self.lock();
         inner.cache.clear();
-        (inner.unapplied, inner.heap) = (Arc::new(unapplied), heap);
+        (inner.unapplied, inner.heap, inner.placement) = (Arc::new(unapplied), heap, placement);
     }
 
     /// Computes the fingerprints that the heap's index uses.
@@ -229,6 +277,10 @@ impl LiveRecords for View {
 }
 
 impl Inner {
+    fn compare_ring(&self, sender: Epoch) -> Result<(), RingError> {
+        self.placement.compare(self.unapplied.node.epoch, sender)
+    }
+
     fn progress(&self) -> Progress {
         progress(&self.unapplied.node)
     }
@@ -249,6 +301,9 @@ impl Inner {
     }
 
     fn known(&mut self, key: &Key, fingerprints: &Fingerprints) -> Lookup {
+        if self.placement.is_stale(key.as_text()) {
+            return Lookup::Missing;
+        }
         if let Some(stored) = self.cache.get(key) {
             return Lookup::Record(stored);
         }

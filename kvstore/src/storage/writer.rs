@@ -19,12 +19,14 @@ use super::batch::{Batch, Changes, is_hint};
 use super::checkpoint::Checkpoints;
 use super::error::StoreError;
 use super::heap::{Heap, HeapChanges, HeapError, LiveRecords};
-use super::job::{CommitError, Job, PendingReply};
+use super::job::{CommitError, Job, Origin, PendingReply};
 use super::log::{CommitLog, Unapplied, UnappliedRecord};
 use super::node_row::NodeRow;
 use super::open;
+use super::placement::Placement;
 use super::rows::{self, KeyChange, Stored};
 use super::shared::Shared;
+use super::sweep::Sweep;
 
 /// The thread's state.
 pub(crate) struct Writer {
@@ -38,6 +40,9 @@ pub(crate) struct Writer {
     pub(super) node: NodeRow,
     /// The remembered peers as committed.
     pub(super) peers: Vec<Peer>,
+    /// The node's place as committed.
+    pub(super) placement: Arc<Placement>,
+    pub(super) sweep: Sweep,
     /// Set after a panic or a failed sync: the state in memory may differ from the disk.
     lost_track: bool,
 }
@@ -53,6 +58,8 @@ impl Writer {
         peers: Vec<Peer>,
     ) -> Self {
         Self {
+            placement: shared.view.placement(),
+            sweep: Sweep::default(),
             shared,
             connection,
             checkpoints,
@@ -108,17 +115,23 @@ impl Writer {
     }
 
     /// Requests about the node itself are decided on durable state. So a batch is committed before such a request, and a new one begins
-    /// after it.
+    /// after it. The sweep waits for all requests of its batch.
     fn process(&mut self, jobs: &mut Vec<Job>, weight: usize) {
         #[expect(clippy::cast_precision_loss, reason = "a metric")]
         let weight = weight as f64;
         let mut of_keys = Vec::with_capacity(jobs.len());
+        let mut sweeps = Vec::new();
         for job in jobs.drain(..) {
             match job {
                 Job::Node { request, epoch, answer } => {
                     self.process_keys(&mut of_keys, weight);
                     drop(answer.send(self.decide_node(&request, epoch)));
                 }
+                Job::Ring { adoption, answer } => {
+                    self.process_keys(&mut of_keys, weight);
+                    drop(answer.send(self.decide_ring(adoption.as_deref())));
+                }
+                Job::Sweep { answer } => sweeps.push(answer),
                 #[cfg(test)]
                 Job::Sql { sql, answer } => {
                     self.process_keys(&mut of_keys, weight);
@@ -133,6 +146,9 @@ impl Writer {
             }
         }
         self.process_keys(&mut of_keys, weight);
+        for answer in sweeps {
+            drop(answer.send(self.sweep_step()));
+        }
     }
 
     fn process_keys(&mut self, jobs: &mut Vec<Job>, weight: f64) {
@@ -140,12 +156,19 @@ impl Writer {
             return;
         }
         let began = self.begin();
-        let mut batch = Batch::new(self.node, &self.shared.view);
+        let mut batch = Batch::new(self.node, &self.shared.view, &self.placement);
         let mut waiting = Vec::with_capacity(jobs.len());
         let mut probes = Vec::new();
         for job in jobs.drain(..) {
             match job {
                 Job::Decide { requests, from, answer } => {
+                    // The node may have taken another document while the job was queued.
+                    if let Origin::Coordinator(sender) = from
+                        && let Err(error) = self.placement.compare(self.node.epoch, sender)
+                    {
+                        drop(answer.send(Err(error.into())));
+                        continue;
+                    }
                     let replies = requests
                         .iter()
                         .map(|(key, request)| batch.decide(from, key, request))
@@ -254,7 +277,7 @@ impl Writer {
         })?;
         self.log.written(end);
         self.node = node;
-        let changed = slots.iter().map(|(key, slot)| (key.clone(), slot.now.clone()));
+        let changed = slots.iter().map(|(key, slot)| (key.clone(), slot.to_cache()));
         let note = |unapplied: &mut Unapplied| {
             let changes = slots
                 .iter()
@@ -271,7 +294,17 @@ impl Writer {
     }
 
     /// Writes all records into the heap, starting with those in the log.
-    fn commit_to_heap(&mut self, mut node: NodeRow, slots: &[(Key, KeyChange)]) -> Result<(), CommitError> {
+    fn commit_to_heap(&mut self, node: NodeRow, slots: &[(Key, KeyChange)]) -> Result<(), CommitError> {
+        self.commit_to_heap_with(node, slots, |_| Ok(()))
+    }
+
+    /// The same, with further writes in the transaction.
+    pub(super) fn commit_to_heap_with(
+        &mut self,
+        mut node: NodeRow,
+        slots: &[(Key, KeyChange)],
+        also: impl FnOnce(&mut Self) -> Result<(), HeapError>,
+    ) -> Result<(), CommitError> {
         node.heap_is_complete(self.log.next());
         let ((), moves) = self.transact(|writer| {
             writer.heap.clean(writer.shared.view.as_ref())?;
@@ -282,11 +315,12 @@ impl Writer {
                 (key.clone(), UnappliedRecord::over(before, slot.now.clone(), slot.was))
             });
             writer.apply(&changed.collect::<Vec<_>>())?;
+            also(writer)?;
             writer.heap.mark(&writer.connection)?;
             Ok(node.update(&writer.connection)?)
         })?;
         self.node = node;
-        let changed = slots.iter().map(|(key, slot)| (key.clone(), slot.now.clone()));
+        let changed = slots.iter().map(|(key, slot)| (key.clone(), slot.to_cache()));
         self.shared
             .view
             .show(changed, |unapplied| *unapplied = Unapplied::none(node), &moves);

@@ -4,9 +4,13 @@
 //! ballot in the message into its own clock. If one of them is too far ahead, the whole message is refused with 409: a ballot far in the
 //! future would otherwise lock its key until that time.
 //!
+//! The node may take another ring document at any moment. So the ring is compared again where a message is decided, or after a list was
+//! read. Only `/internal/ring` is answered under any ring.
+//!
 //! The field `refused` gives the reason: `ring` or `clock`, or `stopping` with status 503. An answer with this field means that nothing in
 //! the message was done.
 
+mod ring;
 mod wire;
 
 use std::sync::Arc;
@@ -22,12 +26,13 @@ use register::message::{
     ChangesReply, ChangesRequest, HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest,
 };
 use register::scan::{ScanHead, ScanRequest};
-use register::{Envelope, EnvelopeReply, Epoch, HlcTime, Reply};
+use register::{Ballot, Envelope, EnvelopeReply, Epoch, HlcTime, Reply};
 use service::http::ApiError;
 
 use super::not_served;
 use crate::node::Node;
 use crate::storage::{MAX_PEERS, StoreError};
+pub(super) use ring::ring;
 use wire::{check_key, encode, encode_before, read};
 
 /// Largest message, in bytes.
@@ -81,21 +86,32 @@ pub(super) async fn exchange(State(node): SharedNode, body: Body) -> Result<Resp
         .partition(|(_, request)| request.is_read());
     let read = async {
         if reads.is_empty() {
-            Vec::new()
+            Ok(Vec::new())
         } else {
-            store.answer(&reads).await
+            store.answer(envelope.epoch, &reads).await
         }
     };
     let write = async {
         if writes.is_empty() {
             Ok(Vec::new())
         } else {
-            store.decide(writes).await
+            store.decide(envelope.epoch, writes).await
         }
     };
     let (held, decided) = tokio::join!(read, write);
-    let mut decided = decided.map_err(|error| not_taken(&error))?.into_iter();
-    let mut held = held.into_iter();
+    let decided = decided.map_err(|error| not_taken(&node, &error))?;
+    let held = match held {
+        Ok(held) => held,
+        Err(error) if decided.is_empty() => return Err(refused(&node, &error.into())),
+        // The writes were done, so the message must not be reported as refused.
+        Err(error) => vec![
+            Reply::Failed {
+                reason: error.to_string()
+            };
+            reads.len()
+        ],
+    };
+    let (mut held, mut decided) = (held.into_iter(), decided.into_iter());
     let replies = is_read
         .iter()
         .map_while(|is_read| if *is_read { held.next() } else { decided.next() });
@@ -124,10 +140,9 @@ pub(super) async fn page(State(node): SharedNode, body: Body) -> Result<Response
     }
     take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
-    let page = store
-        .page(request.list, page_limit(request.limit))
-        .await
-        .map_err(|error| not_served(&error))?;
+    let page = store.page(request.list, page_limit(request.limit)).await;
+    compare_ring(&node, request.epoch)?;
+    let page = page.map_err(|error| not_served(&error))?;
     encode(&PageReply {
         clock: store.clock().read(),
         floor: page.floor,
@@ -148,10 +163,9 @@ pub(super) async fn scan(State(node): SharedNode, body: Body) -> Result<Response
     let request: ScanRequest = read(body)?;
     take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
-    let page = store
-        .scan(request.range, page_limit(request.limit))
-        .await
-        .map_err(|error| not_served(&error))?;
+    let page = store.scan(request.range, page_limit(request.limit)).await;
+    compare_ring(&node, request.epoch)?;
+    let page = page.map_err(|error| not_served(&error))?;
     let head = ScanHead {
         clock: store.clock().read(),
         floor: page.floor,
@@ -196,11 +210,13 @@ pub(super) async fn hashes(State(node): SharedNode, body: Body) -> Result<Respon
     }
     take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
-    encode(&HashReply {
+    let reply = HashReply {
         clock: store.clock().read(),
         standing: store.progress().standing,
         hashes: store.hashes(request.partitions.as_deref()),
-    })
+    };
+    compare_ring(&node, request.epoch)?;
+    encode(&reply)
 }
 
 /// `POST /internal/changes`
@@ -213,12 +229,15 @@ pub(super) async fn changes(State(node): SharedNode, body: Body) -> Result<Respo
     let wait = Duration::from_millis(request.wait_ms.into()).min(MAX_CHANGES_WAIT);
     let store = node.store();
     let page = store
-        .changes(request.incarnation, request.after_commit, limit, wait)
+        .changes(request.epoch, request.incarnation, request.after_commit, limit, wait)
         .await;
+    let standing = store.progress().standing;
+    let page = page.map_err(|error| refused(&node, &error.into()))?;
+    compare_ring(&node, request.epoch)?;
     encode(&ChangesReply {
         clock: store.clock().read(),
         incarnation: page.incarnation,
-        standing: store.progress().standing,
+        standing,
         commit: page.commit,
         lost: page.lost,
         changes: page.changes,
@@ -229,21 +248,31 @@ pub(super) async fn changes(State(node): SharedNode, body: Body) -> Result<Respo
 /// the message (`latest` is the highest) is too far ahead. Otherwise it merges the clocks.
 async fn take(node: &Node, sender: u64, epoch: Epoch, clock: HlcTime, latest: HlcTime) -> Result<(), ApiError> {
     node.record_clock(sender, clock);
-    let store = node.store();
-    store
-        .compare_ring(epoch)
-        .map_err(|error| refused(node, &error.into()))?;
+    compare_ring(node, epoch)?;
+    observe(node, latest)?;
+    node.store()
+        .take_ring(epoch)
+        .await
+        .map_err(|error| refused(node, &error))
+}
+
+fn compare_ring(node: &Node, sender: Epoch) -> Result<(), ApiError> {
+    node.store()
+        .compare_ring(sender)
+        .map_err(|error| refused(node, &error.into()))
+}
+
+fn observe(node: &Node, latest: HlcTime) -> Result<(), ApiError> {
     node.observe(latest)
-        .map_err(|error| ApiError::conflict(error.to_string()).with("refused", "clock"))?;
-    store.take_ring(epoch).await.map_err(|error| refused(node, &error))
+        .map_err(|error| ApiError::conflict(error.to_string()).with("refused", "clock"))
 }
 
 /// The answer to a message whose changes the store did not decide.
-fn not_taken(error: &StoreError) -> ApiError {
+fn not_taken(node: &Node, error: &StoreError) -> ApiError {
     match error {
         // The request never reached the writer.
         StoreError::Closed => not_served(error).with("refused", "stopping"),
-        _ => not_served(error),
+        _ => refused(node, error),
     }
 }
 
@@ -273,10 +302,16 @@ fn check_node_request(node: &Node, clock: HlcTime, request: &NodeRequest) -> Res
         NodeRequest::Refill { above, .. } | NodeRequest::Vote { above, .. } => above,
         NodeRequest::Raise { floor } => floor,
     };
+    check_not_far_ahead(node, clock, "floor", *floor)
+}
+
+/// Refuses a ballot that would block all writes for long.
+fn check_not_far_ahead(node: &Node, clock: HlcTime, field: &str, ballot: Ballot) -> Result<(), ApiError> {
     let max_ms = MAX_FLOOR_SKEWS * node.store().clock().max_skew_ms();
-    let ahead_ms = floor.time.unix_ms().saturating_sub(clock.unix_ms());
+    let ahead_ms = ballot.time.unix_ms().saturating_sub(clock.unix_ms());
     if ahead_ms > max_ms {
-        let detail = format!("floor: {ahead_ms} ms ahead of the sender's own clock; at most {max_ms} ms are accepted");
+        let detail =
+            format!("{field}: {ahead_ms} ms ahead of the sender's own clock; at most {max_ms} ms are accepted");
         return Err(ApiError::conflict(detail).with("refused", "clock"));
     }
     Ok(())

@@ -61,7 +61,7 @@ pub(super) fn check_key(key: &Key) -> Result<(), ApiError> {
     // Decoding bypasses the constructors that would check the key.
     if Key::from_text(text).is_none() || text.len() < 2 || text.len() > MAX_KEY_TEXT_BYTES {
         let shown: String = text.chars().take(64).collect();
-        let expected = "the letter d or l and 1 to 1024 bytes of name";
+        let expected = "the letter d, l or r and 1 to 1024 bytes of name";
         return Err(ApiError::malformed(format!(
             "key {shown:?} with {} bytes: {expected} are expected",
             text.len()

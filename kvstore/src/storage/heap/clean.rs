@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::Heap;
 use super::error::HeapError;
 use super::fingerprint::Fingerprint;
 use super::index::{IndexEntry, Place};
 use super::segment::{Segment, first_entry};
+use super::{Heap, MIN_PART_BYTES};
 
 /// Bytes read at a time. The buffer grows for a longer entry.
 const CLEAN_BYTES: usize = if cfg!(test) { 256 } else { 64 * 1024 };
@@ -20,12 +20,45 @@ pub(crate) trait LiveRecords {
     fn held(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>>;
 }
 
+/// Cleaning that was asked for, however little garbage there is.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Compaction {
+    bytes: u64,
+    /// The number of the last segment to compact.
+    last: u64,
+}
+
 impl Heap {
+    /// Whether compaction is worth its writes: more than a fifth of the heap is garbage, and more than a small segment.
+    pub(crate) fn is_wasteful(&self, live_bytes: u64) -> bool {
+        self.bytes() > live_bytes + live_bytes / 4 + MIN_PART_BYTES
+    }
+
+    /// The number of the segment that is being written.
+    pub(crate) fn last_segment(&self) -> u64 {
+        self.parts[self.parts.len() - 1].segment.number()
+    }
+
+    /// Whether cleaning has passed the segment with this number.
+    pub(crate) fn is_cleaned_through(&self, segment: u64) -> bool {
+        self.parts[self.cleaned.0].segment.number() > segment
+    }
+
+    /// Makes the next call of [`Self::clean`] examine this many bytes, and stop writing to segment `last`, so that it can be cleaned too.
+    pub(crate) fn compact_next(&mut self, bytes: u64, last: u64) {
+        self.compaction = Some(Compaction { bytes, last });
+    }
+
     /// Cleans the next portion if there is enough garbage. Call it before inserting records: a copy must not come after a later record of
     /// its key.
     pub(crate) fn clean(&mut self, live: &impl LiveRecords) -> Result<(), HeapError> {
-        let wanted = std::mem::take(&mut self.to_clean);
-        if self.bytes() <= 2 * (live.live_bytes() + self.part_bytes) {
+        let mut wanted = std::mem::take(&mut self.to_clean);
+        if let Some(Compaction { bytes, last }) = self.compaction.take() {
+            wanted = bytes;
+            if self.last_segment() == last {
+                self.begin_part()?;
+            }
+        } else if self.bytes() <= 2 * (live.live_bytes() + self.part_bytes) {
             return Ok(());
         }
         let (mut done, mut chunk) = (0, vec![0; CLEAN_BYTES]);

@@ -12,7 +12,7 @@
 //! - **Nothing visible is overwritten.** Only the bytes of a transaction that failed are.
 //! - **Cleaning**: when more than half of the bytes are garbage, the live records of the oldest segment are appended again, in small
 //!   portions. The next mark then deletes the file. If changes are spread evenly, four out of five records there have been replaced by
-//!   then.
+//!   then. After a mass deletion the same is done on request (*compaction*), down to a fifth of garbage.
 
 mod clean;
 mod error;
@@ -32,6 +32,7 @@ use register::Key;
 use rusqlite::Connection;
 
 use super::rows::Stored;
+use clean::Compaction;
 use index::{MAX_ENTRY_BYTES, Place};
 use segment::{Entry, Segment};
 
@@ -105,6 +106,8 @@ pub(crate) struct Heap {
     cleaning: Cleaned,
     /// Bytes still to examine for cleaning.
     to_clean: u64,
+    /// The compaction that the next transaction does.
+    compaction: Option<Compaction>,
     /// Parts without a live record that the database still lists.
     emptied: Vec<Arc<Segment>>,
     /// The open transaction contains a mark.
@@ -142,6 +145,12 @@ impl Heap {
     /// Drops the record of a key. The same transaction has to delete the key from table `keys`.
     pub(crate) fn remove(&mut self, key: &Key) {
         self.to_clean += CLEAN_PER_REMOVAL;
+        self.remove_without_cleaning(key);
+    }
+
+    /// Like [`Self::remove`], for a mass deletion that [compacts](Self::compact_next) afterwards. Cleaning meanwhile would copy records that
+    /// are about to be dropped.
+    pub(crate) fn remove_without_cleaning(&mut self, key: &Key) {
         self.moves.held.push((self.fingerprints.of(key.as_text()), None));
     }
 
@@ -247,6 +256,7 @@ impl Heap {
     /// Call this if the transaction was not committed, or if its outcome is unknown (`is_certain` is false).
     pub(crate) fn take_back(&mut self, is_certain: bool) {
         self.buffer.clear();
+        self.compaction = None;
         self.moves.held.clear();
         for part in &mut self.parts {
             part.written = part.bytes;

@@ -75,6 +75,7 @@ impl Heap {
             cleaned: (0, 0),
             cleaning: (0, 0),
             to_clean: 0,
+            compaction: None,
             emptied: Vec::new(),
             is_marked: false,
             has_new_files: false,

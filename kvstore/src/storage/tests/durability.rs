@@ -12,7 +12,7 @@ async fn fill_with_everything(store: &Store) {
         (d.clone(), accept(50, "2")),
         (d, Request::Forget { ballot: ballot(50) }),
     ];
-    let replies = store.decide(requests).await.unwrap();
+    let replies = store.decide(EPOCH, requests).await.unwrap();
     assert!(
         matches!(
             replies[..],
@@ -55,7 +55,7 @@ async fn a_restart_keeps_everything() {
     fill_with_everything(&store).await;
     everything_is_there(&store).await;
     store.close().await;
-    assert_eq!(store.decide(vec![]).await, Err(StoreError::Closed));
+    assert_eq!(store.decide(EPOCH, vec![]).await, Err(StoreError::Closed));
     let store = bench.open().await;
     everything_is_there(&store).await;
     assert_eq!(store.progress().incarnation, incarnation);
@@ -88,7 +88,7 @@ async fn a_torn_log_loses_whole_commits_only() {
             (Key::data("a"), accept(number, &text)),
             (Key::data("b"), accept(number, &text)),
         ];
-        store.decide(pair).await.unwrap();
+        store.decide(EPOCH, pair).await.unwrap();
     }
     let copy = bench.dir.path().join("torn.db");
     crash_copy(&bench.path(), &copy);

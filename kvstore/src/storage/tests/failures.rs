@@ -16,7 +16,7 @@ async fn failing_disk(break_it: &'static str, mend_it: &'static str) {
         (Key::data("b"), accept(3, &large)),
         (key.clone(), Request::Forget { ballot: ballot(1) }),
     ];
-    for reply in store.decide(requests).await.unwrap() {
+    for reply in store.decide(EPOCH, requests).await.unwrap() {
         assert!(matches!(reply, Reply::Failed { .. }), "{reply:?}");
     }
     assert!(store.trouble().is_some());
@@ -67,7 +67,7 @@ async fn a_full_disk_under_the_heap_fails_the_batch_and_nothing_else() {
     let segment = format!("{}-segment-2", bench.path().display());
     std::os::unix::fs::symlink("/dev/full", &segment).unwrap();
     let requests = vec![(b.clone(), accept(2, &large)), (a.clone(), accept(2, "2"))];
-    for reply in store.decide(requests).await.unwrap() {
+    for reply in store.decide(EPOCH, requests).await.unwrap() {
         assert!(
             matches!(&reply, Reply::Failed { reason } if reason.contains("segment-2") && reason.contains("No space")),
             "{reply:?}"
@@ -159,7 +159,7 @@ async fn a_commit_that_fails_at_its_end_changes_nothing() {
          CREATE TRIGGER fail_log AFTER INSERT ON log BEGIN INSERT INTO child VALUES (7); END;",
         )
         .await;
-    let result = store.decide(vec![(Key::data("a"), accept(1, "1"))]).await;
+    let result = store.decide(EPOCH, vec![(Key::data("a"), accept(1, "1"))]).await;
     assert!(matches!(result, Err(StoreError::Unknown { .. })), "{result:?}");
     assert!(store.probe().await.is_err());
     store.sql("DROP TRIGGER fail; DROP TRIGGER fail_log").await;
@@ -189,7 +189,7 @@ async fn a_mark_that_fails_at_its_end_leaves_nothing_behind() {
         )
         .await;
     for round in 2..10 {
-        let result = store.decide(vec![(a.clone(), accept(round, &large))]).await;
+        let result = store.decide(EPOCH, vec![(a.clone(), accept(round, &large))]).await;
         assert!(matches!(result, Err(StoreError::Unknown { .. })), "{result:?}");
         assert_eq!(value(&held(&store, &a).await), Some(large.as_str()));
     }
@@ -303,7 +303,7 @@ async fn what_is_queued_at_the_stop_is_still_done() {
             let store = store.clone();
             tokio::spawn(async move {
                 store
-                    .decide(vec![(Key::data(&number.to_string()), accept(number, "1"))])
+                    .decide(EPOCH, vec![(Key::data(&number.to_string()), accept(number, "1"))])
                     .await
             })
         })

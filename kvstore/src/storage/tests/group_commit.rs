@@ -16,7 +16,7 @@ async fn requests_of_one_batch_see_each_other() {
         (key.clone(), accept(5, "1")),
         (key.clone(), accept(6, "2")),
     ];
-    let replies = store.decide(requests).await.unwrap();
+    let replies = store.decide(EPOCH, requests).await.unwrap();
     assert_eq!(replies[0], Reply::Accepted { reserved: false });
     assert!(matches!(&replies[1], Reply::Holds(held) if value(held) == Some("1")));
     assert_eq!(replies[2], Reply::Refused { higher: ballot(5) });

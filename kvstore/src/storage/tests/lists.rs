@@ -45,7 +45,7 @@ async fn what_has_ended_is_listed_in_commit_order_and_nothing_else() {
         (Key::data("revived"), accept(2, "1")),
         (Key::data("tombstone"), tombstone(3)),
     ];
-    store.decide(requests).await.unwrap();
+    store.decide(EPOCH, requests).await.unwrap();
     let ended = |after_commit, expired_at_ms| List::Ended {
         after_commit,
         expired_at_ms,
@@ -67,8 +67,8 @@ async fn a_walk_goes_on_until_it_finds_something() {
     let store = bench.open().await;
     let far_away = 1_000_000;
     let requests = (0..ROWS).map(|number| (Key::data(&format!("{number:05}")), ending(1, far_away)));
-    store.decide(requests.collect()).await.unwrap();
-    store.decide(vec![(Key::data("last"), tombstone(1))]).await.unwrap();
+    store.decide(EPOCH, requests.collect()).await.unwrap();
+    store.decide(EPOCH, vec![(Key::data("last"), tombstone(1))]).await.unwrap();
     let ended = List::Ended {
         after_commit: 0,
         expired_at_ms: 5,
@@ -129,7 +129,7 @@ async fn lists_are_found_by_their_indexes() {
 
 async fn told(store: &Store, after: u64, limit: usize) -> (Vec<(u64, String)>, u64, bool) {
     let incarnation = store.progress().incarnation;
-    let page = store.changes(incarnation, after, limit, Duration::ZERO).await;
+    let page = store.changes(EPOCH, incarnation, after, limit, Duration::ZERO).await.unwrap();
     let changes = page.changes.iter();
     let changes = changes.map(|change| {
         (
@@ -152,7 +152,7 @@ async fn the_feed_tells_every_accepted_state_once_and_in_order() {
         (Key::data("b"), accept(1, "3")),
         (Key::data("b"), Request::Forget { ballot: ballot(1) }),
     ];
-    store.decide(requests).await.unwrap();
+    store.decide(EPOCH, requests).await.unwrap();
     let all = [(1, "1"), (3, "2"), (4, "3")].map(|(commit, value)| (commit, value.to_owned()));
     // The feed includes a state that the same batch replaced, because others may have seen it chosen.
     assert_eq!(told(&store, 0, 10).await, (all.to_vec(), 5, false));
@@ -161,7 +161,7 @@ async fn the_feed_tells_every_accepted_state_once_and_in_order() {
     assert_eq!(told(&store, 5, 2).await, (vec![], 5, false));
     assert_eq!(told(&store, 6, 2).await, (vec![], 5, true), "there is no such commit");
     let other = store.progress().incarnation.wrapping_add(1);
-    assert!(store.changes(other, 0, 10, Duration::ZERO).await.lost);
+    assert!(store.changes(EPOCH, other, 0, 10, Duration::ZERO).await.unwrap().lost);
     store.close().await;
     let store = bench.open().await;
     assert_eq!(
@@ -192,7 +192,7 @@ async fn who_waits_for_changes_gets_all_of_them() {
     let deadline = Instant::now() + PATIENCE;
     while seen.len() < usize::try_from(WRITERS * WRITES).unwrap() {
         assert!(Instant::now() < deadline, "only {} changes were told", seen.len());
-        let page = store.changes(incarnation, after, 7, PATIENCE).await;
+        let page = store.changes(EPOCH, incarnation, after, 7, PATIENCE).await.unwrap();
         assert!(!page.lost && page.commit > after);
         after = page.commit;
         seen.extend(
@@ -217,7 +217,7 @@ async fn who_waits_for_changes_gets_all_of_them() {
     // A waiting watcher is informed when the node starts again with a new incarnation, and is released when the node stops.
     let waiting = |after| {
         let store = store.clone();
-        tokio::spawn(async move { store.changes(incarnation, after, 7, PATIENCE).await })
+        tokio::spawn(async move { store.changes(EPOCH, incarnation, after, 7, PATIENCE).await.unwrap() })
     };
     let waits = waiting(after);
     let refill = NodeRequest::Refill {
@@ -233,7 +233,7 @@ async fn who_waits_for_changes_gets_all_of_them() {
     let mut waits = tokio::task::JoinSet::new();
     for _ in 0..MAX_WAITING + 1 {
         let store = store.clone();
-        waits.spawn(async move { store.changes(incarnation, after, 7, PATIENCE).await });
+        waits.spawn(async move { store.changes(EPOCH, incarnation, after, 7, PATIENCE).await.unwrap() });
     }
     // The watcher above the limit is answered at once, the others when the node stops.
     assert!(waits.join_next().await.unwrap().unwrap().changes.is_empty());
@@ -253,7 +253,7 @@ async fn a_damaged_record_is_left_out_of_walks() {
         .sql("INSERT INTO keys (key, ended_commit) VALUES ('dbad', 1)")
         .await;
     store
-        .decide(vec![(Key::data("a"), tombstone(1)), (Key::data("c"), tombstone(1))])
+        .decide(EPOCH, vec![(Key::data("a"), tombstone(1)), (Key::data("c"), tombstone(1))])
         .await
         .unwrap();
     let ended = List::Ended {

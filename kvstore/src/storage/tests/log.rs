@@ -92,7 +92,7 @@ async fn a_commit_writes_few_pages() {
     let value = format!("\"{}\"", "x".repeat(200));
     let key = |number: u64| Key::data(&format!("{:04}", number * 7_919 % 2_000));
     let rows = (0..2_000).map(|number| (key(number), accept(1, &value)));
-    store.decide(rows.collect()).await.unwrap();
+    store.decide(EPOCH, rows.collect()).await.unwrap();
     let wal = || {
         std::fs::metadata(format!("{}-wal", bench.path().display()))
             .unwrap()
@@ -102,7 +102,7 @@ async fn a_commit_writes_few_pages() {
     for commit in 0..COMMITS {
         // Eight records, spread over all keys.
         let records = (0..8).map(|number| (key(commit * 8 + number), accept(commit + 2, &value)));
-        let replies = store.decide(records.collect()).await.unwrap();
+        let replies = store.decide(EPOCH, records.collect()).await.unwrap();
         assert!(
             replies.iter().all(|reply| matches!(reply, Reply::Accepted { .. })),
             "{replies:?}"

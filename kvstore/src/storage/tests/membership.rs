@@ -139,7 +139,7 @@ async fn coordinators_are_answered_as_the_standing_allows_and_the_nodes_own_api_
     let is_failed = |replies: &[Reply]| replies.iter().all(|reply| matches!(reply, Reply::Failed { .. }));
     let ask = async |requests: Vec<Request>| {
         let requests = requests.into_iter().map(|request| (a.clone(), request)).collect();
-        store.decide(requests).await.unwrap()
+        store.decide(EPOCH, requests).await.unwrap()
     };
     // A blank node answers with nothing.
     store.change(b.clone(), put("1"), RequestId(1)).await.unwrap();
@@ -193,7 +193,7 @@ async fn records_are_dropped_as_the_rules_say() {
         (promise.clone(), Request::Prepare { ballot: ballot(7) }),
         (high.clone(), Request::Prepare { ballot: ballot(30) }),
     ];
-    store.decide(requests).await.unwrap();
+    store.decide(EPOCH, requests).await.unwrap();
     let counts = || (store.metrics.records.get(), store.metrics.hints.get());
     assert_eq!(counts(), (5, 1));
     let raise = NodeRequest::Raise { floor: ballot(10) };
@@ -383,7 +383,7 @@ async fn no_read_is_answered_under_a_standing_of_another_moment() {
             let install = Request::Install { ballot: low, state };
             (key.clone(), install)
         };
-        store.decide(keys.iter().map(write).collect()).await.unwrap();
+        store.decide(EPOCH, keys.iter().map(write).collect()).await.unwrap();
         let refill = NodeRequest::Refill {
             incarnation: store.progress().incarnation,
             if_commit_below: None,

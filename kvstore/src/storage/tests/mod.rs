@@ -126,13 +126,13 @@ fn hint(time: u64, value: &str) -> Request {
 }
 
 async fn one(store: &Store, key: &Key, request: Request) -> Reply {
-    store.decide(vec![(key.clone(), request)]).await.unwrap().pop().unwrap()
+    store.decide(EPOCH, vec![(key.clone(), request)]).await.unwrap().pop().unwrap()
 }
 
 /// The answers to a coordinator that reads these keys in full.
 async fn read(store: &Store, keys: &[Key]) -> Vec<Reply> {
     let reads: Vec<_> = keys.iter().map(|key| (key.clone(), Request::Read)).collect();
-    store.answer(&reads).await
+    store.answer(EPOCH, &reads).await.unwrap()
 }
 
 async fn held(store: &Store, key: &Key) -> Held {

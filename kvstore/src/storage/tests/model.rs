@@ -255,8 +255,8 @@ impl Model {
         }
 
         let told = store
-            .changes(status.incarnation, self.feed_after, 100, Duration::ZERO)
-            .await;
+            .changes(EPOCH, status.incarnation, self.feed_after, 100, Duration::ZERO)
+            .await.unwrap();
         prop_assert_eq!((told.lost, told.commit), (false, status.commit));
         let told: Vec<_> = told
             .changes
@@ -317,7 +317,7 @@ proptest! {
                     Step::Decide(requests) => {
                         let named = requests.iter().map(|(key, request)| (name(*key), request.clone())).collect();
                         let expected: Vec<Reply> = requests.iter().map(|(key, request)| model.decide(*key, request)).collect();
-                        prop_assert_eq!(store.decide(named).await.unwrap(), expected);
+                        prop_assert_eq!(store.decide(EPOCH, named).await.unwrap(), expected);
                     }
                     Step::Read(key) => {
                         let found = read(&store, &[name(key)]).await;

@@ -103,9 +103,9 @@ async fn pages_walk_keys_both_ways_and_hints_by_commit() {
     let store = bench.open().await;
     let names = ["a", "a:1", "a:2", "a:3", "b", "a\u{10FFFF}x"];
     let requests = names.iter().map(|name| (Key::data(name), hint(1, "1"))).collect();
-    store.decide(requests).await.unwrap();
+    store.decide(EPOCH, requests).await.unwrap();
     store
-        .decide(vec![(Key::lock("a:1"), accept(1, "1")), (Key::data("a"), hint(2, "2"))])
+        .decide(EPOCH, vec![(Key::lock("a:1"), accept(1, "1")), (Key::data("a"), hint(2, "2"))])
         .await
         .unwrap();
     let keys = |prefix: &str, after: Option<&str>, reverse, limit| {
@@ -174,7 +174,7 @@ async fn pages_end_early_when_values_are_large() {
     let requests = (0..6)
         .map(|number| (Key::data(&number.to_string()), accept(1, &large)))
         .collect();
-    store.decide(requests).await.unwrap();
+    store.decide(EPOCH, requests).await.unwrap();
     let list = List::Keys {
         prefix: "d".to_owned(),
         after: None,
@@ -212,7 +212,7 @@ async fn a_scan_tells_what_a_page_holds_and_only_the_values_it_is_to_tell() {
     let store = bench.open().await;
     let names = ["a", "a:1", "a:2", "b", "a\u{10FFFF}x"];
     let requests = names.iter().map(|name| (Key::data(name), accept(1, "\"v\""))).collect();
-    store.decide(requests).await.unwrap();
+    store.decide(EPOCH, requests).await.unwrap();
     let promised = Request::Prepare {
         ballot: store.clock().ballot(),
     };
@@ -284,14 +284,14 @@ async fn a_copy_has_the_same_digest_wherever_it_is_kept() {
         reverse: false,
         tell,
     };
-    store.decide(requests(7)).await.unwrap();
+    store.decide(EPOCH, requests(7)).await.unwrap();
     let early = store.scan(range.clone(), 9).await.unwrap().records;
     store.close().await;
     let late = bench.open().await.scan(range.clone(), 9).await.unwrap().records;
     assert_eq!(early, late);
     let store = other.open().await;
-    store.decide(requests(1)).await.unwrap();
-    store.decide(requests(7)).await.unwrap();
+    store.decide(EPOCH, requests(1)).await.unwrap();
+    store.decide(EPOCH, requests(7)).await.unwrap();
     assert_eq!(early, store.scan(range, 9).await.unwrap().records);
 }
 
@@ -307,7 +307,7 @@ async fn a_digest_is_told_as_the_acceptor_tells_it() {
         (keys[1].clone(), accept(1, "2")),
         (keys[2].clone(), Request::Prepare { ballot: ballot(1) }),
     ];
-    store.decide(requests).await.unwrap();
+    store.decide(EPOCH, requests).await.unwrap();
     for reopened in [false, true] {
         let store = if reopened {
             store.close().await;
@@ -321,9 +321,9 @@ async fn a_digest_is_told_as_the_acceptor_tells_it() {
                 .collect::<Vec<_>>()
         };
         let misses = store.metrics.cache_misses.get();
-        let digests = store.answer(&ask(&Request::ReadDigest)).await;
+        let digests = store.answer(EPOCH, &ask(&Request::ReadDigest)).await.unwrap();
         assert!(store.metrics.cache_misses.get() <= misses + 1, "the promise is read");
-        for (held, digest) in store.answer(&ask(&Request::Read)).await.iter().zip(&digests) {
+        for (held, digest) in store.answer(EPOCH, &ask(&Request::Read)).await.unwrap().iter().zip(&digests) {
             let Reply::Holds(held) = held else { panic!("{held:?}") };
             let expected = held
                 .state
@@ -388,7 +388,7 @@ async fn the_digest_of_a_scan_tells_states_apart() {
         (Key::data(&number.to_string()), request)
     };
     store
-        .decide(changed.iter().enumerate().map(accept).collect())
+        .decide(EPOCH, changed.iter().enumerate().map(accept).collect())
         .await
         .unwrap();
     let range = ScanRange {
@@ -411,7 +411,7 @@ async fn a_damaged_record_fails_its_own_key_only() {
     bench.cache.items = 0;
     let store = bench.open().await;
     let requests = ["good", "bad"].map(|name| (Key::data(name), accept(1, &format!("\"a {name} value\""))));
-    store.decide(requests.into()).await.unwrap();
+    store.decide(EPOCH, requests.into()).await.unwrap();
     store.close().await;
     let store = bench.open().await;
     let segment = format!("{}-segment-1", bench.path().display());
@@ -430,7 +430,7 @@ async fn a_damaged_record_fails_its_own_key_only() {
         "{found:?}"
     );
     let replies = store
-        .decide(vec![
+        .decide(EPOCH, vec![
             (Key::data("bad"), accept(2, "2")),
             (Key::data("good"), accept(2, "2")),
         ])

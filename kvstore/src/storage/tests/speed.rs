@@ -27,7 +27,7 @@ async fn speed_of_writes() {
             let key = |number: u64| Key::data(&format!("key-{}", (batch * BATCH + number) % 5_000));
             let time = (round * BATCHES + batch) * BATCH;
             let requests = (0..BATCH).map(|number| (key(number), accept(time + number, &value)));
-            let replies = store.decide(requests.collect()).await.unwrap();
+            let replies = store.decide(EPOCH, requests.collect()).await.unwrap();
             assert!(replies.iter().all(|reply| matches!(reply, Reply::Accepted { .. })));
         }
         let in_batches = per_second(BATCHES * BATCH, started);
@@ -63,7 +63,7 @@ async fn speed_of_opening() {
     let value = format!("\"{}\"", "x".repeat(254));
     for first in (0..OPENED).step_by(4_000) {
         let requests = (first..first + 4_000).map(|number| (Key::data(&format!("key-{number}")), accept(1, &value)));
-        store.decide(requests.collect()).await.unwrap();
+        store.decide(EPOCH, requests.collect()).await.unwrap();
     }
     store.close().await;
     let started = Instant::now();
@@ -99,7 +99,7 @@ async fn speed_of_reads() {
     for first in (0..READ_FROM).step_by(4_000) {
         let value = |number: u64| format!("\"{number:0250}\"");
         let requests = (first..READ_FROM.min(first + 4_000)).map(|number| (key(number), accept(1, &value(number))));
-        store.decide(requests.collect()).await.unwrap();
+        store.decide(EPOCH, requests.collect()).await.unwrap();
     }
     store.close().await;
     let store = bench.open().await;

@@ -205,6 +205,14 @@ impl HashTree {
         }
     }
 
+    /// Notes that these partitions hold nothing any more.
+    pub fn clear(&mut self, is_emptied: impl Fn(usize) -> bool) {
+        let partitions = self.0.chunks_mut(LEAVES_PER_PARTITION).enumerate();
+        for (_, leaves) in partitions.filter(|(partition, _)| is_emptied(*partition)) {
+            leaves.fill(0);
+        }
+    }
+
     /// The root of every partition.
     #[must_use]
     pub fn roots(&self) -> Vec<u64> {

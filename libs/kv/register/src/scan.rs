@@ -45,7 +45,8 @@ impl Partitions {
     }
 
     /// Whether it has a bit for every partition. One that was decoded may not.
-    pub(crate) fn is_complete(&self) -> bool {
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
         self.0.len() == PARTITIONS / 8
     }
 

@@ -1,0 +1,54 @@
+//! `POST /internal/ring`: asks the node for its ring document, or tells it a newer one.
+
+use axum::extract::State;
+use axum::response::Response;
+use register::HlcTime;
+use register::message::{RingReply, RingRequest};
+use register::ring::Adoption;
+use service::http::ApiError;
+
+use super::wire::{encode, read};
+use super::{Body, MAX_PEER_NAME_BYTES, SharedNode, check_not_far_ahead, not_taken, observe};
+use crate::node::Node;
+use crate::storage::MAX_PEERS;
+
+/// The only message that is taken under any ring. Asking does not make the node join the sender's.
+pub(in crate::http) async fn ring(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+    let request: RingRequest = read(body)?;
+    node.record_clock(request.sender, request.clock);
+    if let Some(adoption) = &request.adoption {
+        check_adoption(&node, request.clock, adoption)?;
+    }
+    observe(&node, request.clock)?;
+    let store = node.store();
+    let state = store.ring(request.adoption).await;
+    let state = state.map_err(|error| not_taken(&node, &error))?;
+    let document = state.placement.place().map(|place| &place.document);
+    encode(&RingReply {
+        clock: store.clock().read(),
+        rejected: state.rejected,
+        status: state.status,
+        document: document.filter(|own| own.epoch != request.epoch).cloned(),
+        records: state.records,
+        stale_partitions: state.placement.stale_partitions(),
+        has_proposal: state.has_proposal,
+    })
+}
+
+/// Refuses documents that no coordinator would send: too many nodes, names that are too long, and ballots far in the future.
+fn check_adoption(node: &Node, clock: HlcTime, Adoption { document, name, .. }: &Adoption) -> Result<(), ApiError> {
+    let members = document.members();
+    let nodes = members.len().max(document.peers.len());
+    if nodes > MAX_PEERS {
+        let detail = format!("document: {nodes} nodes; at most {MAX_PEERS} are expected");
+        return Err(ApiError::too_large(detail));
+    }
+    let names = members.iter().map(|member| &member.name);
+    let mut names = names.chain(document.peers.iter().map(|peer| &peer.name)).chain([name]);
+    if let Some(long) = names.find(|name| name.len() > MAX_PEER_NAME_BYTES) {
+        let detail = format!("name: {} bytes; at most {MAX_PEER_NAME_BYTES} are expected", long.len());
+        return Err(ApiError::too_large(detail));
+    }
+    check_not_far_ahead(node, clock, "document.bar", document.bar)?;
+    check_not_far_ahead(node, clock, "document.floor", document.floor)
+}

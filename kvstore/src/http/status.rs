@@ -1,0 +1,85 @@
+//! What a node says of itself to operators and probes.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use register::Standing;
+use register::ring::Stage;
+use serde::Serialize;
+use service::Tasks;
+use service::http::Json;
+
+use crate::node::Node;
+
+#[derive(Serialize)]
+pub(super) struct Voting {
+    status: &'static str,
+}
+
+/// `/ready/voting`: like `/ready`, but only while the node counts for quorums. A rolling restart waits for it before it stops the next node.
+/// No quorum misses a node that has left its ring, so that one is not waited for.
+pub(super) fn ready_and_voting(node: &Node, tasks: &Tasks) -> (StatusCode, Json<Voting>) {
+    let readiness = tasks.readiness();
+    let (code, status) = match node.store().progress().standing {
+        Standing::Voting => (readiness.status_code(), readiness.status),
+        _ if node.store().placement().has_left() => (readiness.status_code(), "left the ring"),
+        _ => (StatusCode::SERVICE_UNAVAILABLE, "not voting"),
+    };
+    (code, Json(Voting { status }))
+}
+
+#[derive(Serialize)]
+pub(super) struct Status {
+    /// A node learns its name with its first ring document.
+    name: Option<Arc<str>>,
+    document: u64,
+    phase: ShownPhase,
+    standing: ShownStanding,
+    /// Stale records included.
+    records: u64,
+    sweeping: bool,
+    stale_partitions: u32,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum ShownPhase {
+    Settled,
+    Copying,
+    Joint,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum ShownStanding {
+    Blank,
+    Filling,
+    Returned,
+    Voting,
+    Left,
+}
+
+/// `GET /status`. It does not wait for the writer, so it also answers while the disk hangs.
+pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
+    let (store, placement) = (node.store(), node.store().placement());
+    Json(Status {
+        name: placement.place().map(|place| Arc::clone(&place.name)),
+        document: placement.number(),
+        phase: match placement.rules().stage {
+            Stage::Settled => ShownPhase::Settled,
+            Stage::Copying => ShownPhase::Copying,
+            Stage::Joint => ShownPhase::Joint,
+        },
+        standing: match store.progress().standing {
+            _ if placement.has_left() => ShownStanding::Left,
+            Standing::Blank => ShownStanding::Blank,
+            Standing::Filling { .. } => ShownStanding::Filling,
+            Standing::Returned => ShownStanding::Returned,
+            Standing::Voting => ShownStanding::Voting,
+        },
+        records: store.records(),
+        sweeping: placement.stale_partitions() > 0,
+        stale_partitions: placement.stale_partitions(),
+    })
+}

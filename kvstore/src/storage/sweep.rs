@@ -1,0 +1,203 @@
+//! The sweep: dropping the records of stale partitions, in steps between the batches of requests.
+//!
+//! It walks table `keys` and deletes the stale ones without reading their records. Then it compacts the heap, and at last it empties the
+//! stored set of stale partitions. Nothing else of it is stored: after a restart it walks again from the first key.
+//!
+//! No stale key can appear behind the walk, because every write to one fails. The hash tree is not kept up meanwhile: readers see zeros for
+//! stale partitions, and the last step makes that true. Like the requests about the node itself, the sweep takes no commit numbers.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use register::ring::Place;
+use register::scan::Partitions;
+use service::Shutdown;
+
+use super::Store;
+use super::error::StoreError;
+use super::heap::{HeapChanges, LiveRecords};
+use super::job::{CommitError, Job};
+use super::placement::Placement;
+use super::rows::{self, ListedRow};
+use super::writer::{Writer, not_written};
+
+/// Most keys that one step looks at.
+const VISITED_AT_ONCE: usize = if cfg!(test) { 64 } else { 4_096 };
+/// Most records that one step drops. Requests wait for the step, so it should take about as long as a large batch.
+const DROPPED_AT_ONCE: usize = if cfg!(test) { 2 } else { 512 };
+/// Bytes of the heap that one step compacts.
+const COMPACTED_AT_ONCE: u64 = if cfg!(test) { 1_024 } else { 512 * 1024 };
+/// Longest pause between two steps.
+const MAX_PAUSE: Duration = Duration::from_millis(20);
+/// Pause after a step that failed.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// How far the sweep has come since the files were opened.
+#[derive(Debug, Default)]
+pub(super) struct Sweep {
+    next: Step,
+    dropped: u64,
+    began: Option<Instant>,
+}
+
+#[derive(Debug, Clone)]
+enum Step {
+    /// Drop stale records after this key.
+    Drop {
+        after: String,
+    },
+    /// Compact the segments up to this one. Later ones hold copies and new records.
+    Compact {
+        last: u64,
+    },
+    End,
+}
+
+impl Default for Step {
+    fn default() -> Self {
+        // Every key is above the empty text.
+        Self::Drop { after: String::new() }
+    }
+}
+
+impl Store {
+    /// Sweeps whenever partitions are stale, until `shutdown`. Each step is followed by a pause as long as the step, which leaves the writer
+    /// to requests for half of the time.
+    pub async fn keep_sweeping(&self, shutdown: Shutdown) {
+        loop {
+            let began = Instant::now();
+            let pause = match self.sweep_step().await {
+                Ok(true) => began.elapsed().min(MAX_PAUSE),
+                Ok(false) => tokio::select! {
+                    () = self.has_stale.notified() => Duration::ZERO,
+                    () = shutdown.stopped() => return,
+                },
+                Err(StoreError::Closed) => return,
+                Err(error) => {
+                    tracing::warn!(%error, "a step of the sweep failed and will be retried");
+                    RETRY_AFTER
+                }
+            };
+            if !shutdown.sleep(pause).await {
+                return;
+            }
+        }
+    }
+
+    /// Does one step of the sweep. Returns whether partitions are still stale.
+    pub(super) async fn sweep_step(&self) -> Result<bool, StoreError> {
+        if self.placement().stale().is_none() {
+            return Ok(false);
+        }
+        self.ask(|answer| Job::Sweep { answer }).await
+    }
+}
+
+impl Writer {
+    /// See [`Store::sweep_step`].
+    pub(super) fn sweep_step(&mut self) -> Result<bool, StoreError> {
+        let placement = Arc::clone(&self.placement);
+        let Some(place) = placement.place().filter(|_| placement.stale().is_some()) else {
+            return Ok(false);
+        };
+        self.sweep.began.get_or_insert_with(Instant::now);
+        match self.sweep.next.clone() {
+            Step::Drop { after } => self.sweep.next = self.drop_stale(&after)?,
+            Step::Compact { last } => self.sweep.next = self.compact(last),
+            Step::End => self.watched(|writer| writer.end_sweep(place))?,
+        }
+        Ok(self.placement.stale().is_some())
+    }
+
+    fn drop_stale(&mut self, after: &str) -> Result<Step, CommitError> {
+        let (stale, last) = self.stale_after(after).map_err(|error| not_written(error.into()))?;
+        if !stale.is_empty() {
+            self.watched(|writer| writer.commit_drops(&stale))?;
+            self.sweep.dropped += stale.len() as u64;
+        }
+        Ok(match last {
+            Some(after) => Step::Drop { after },
+            None => Step::Compact {
+                last: self.heap.last_segment(),
+            },
+        })
+    }
+
+    /// The next stale keys, and the last key that was looked at, unless that was the last of all.
+    fn stale_after(&self, after: &str) -> rusqlite::Result<(Vec<ListedRow>, Option<String>)> {
+        let sql = "SELECT key, hint_commit FROM keys WHERE key > ? ORDER BY key";
+        let mut statement = self.connection.prepare_cached(sql)?;
+        let mut found = statement.query([after])?;
+        let (mut stale, mut visited) = (Vec::new(), 0);
+        while let Some(row) = found.next()? {
+            let key = row.get_ref(0)?.as_str()?;
+            if self.placement.is_stale(key) {
+                stale.push(ListedRow::of(row)?);
+            }
+            visited += 1;
+            if visited == VISITED_AT_ONCE || stale.len() == DROPPED_AT_ONCE {
+                return Ok((stale, Some(key.to_owned())));
+            }
+        }
+        Ok((stale, None))
+    }
+
+    /// The commit log is emptied in the same transaction, because a replay would restore the record count of its last entry.
+    fn commit_drops(&mut self, stale: &[ListedRow]) -> Result<(), CommitError> {
+        let mut node = self.node;
+        node.count_out(stale);
+        self.begin().map_err(|error| not_written(error.into()))?;
+        self.commit_to_heap_with(node, &[], |writer| {
+            for ListedRow { key, .. } in stale {
+                rows::delete_key(&writer.connection, key)?;
+                writer.heap.remove_without_cleaning(key);
+            }
+            Ok(())
+        })?;
+        self.shared.view.evict(stale.iter().map(|row| &row.key));
+        self.shared.metrics.changes.inc_by(stale.len() as u64);
+        self.shared.metrics.show_records(node.records, node.hints);
+        self.shared.metrics.show_cache(self.shared.view.cache_size());
+        Ok(())
+    }
+
+    /// Compacts a portion. It needs room for copies, so on a full disk the sweep ends without it, and later writes clean the heap.
+    fn compact(&mut self, last: u64) -> Step {
+        if !self.heap.is_wasteful(self.shared.view.live_bytes()) || self.heap.is_cleaned_through(last) {
+            return Step::End;
+        }
+        self.heap.compact_next(COMPACTED_AT_ONCE, last);
+        match self.watched(Self::complete_heap) {
+            Ok(()) => Step::Compact { last },
+            Err(error) => {
+                tracing::warn!(error = error.reason(), "the sweep ends without compacting the heap");
+                Step::End
+            }
+        }
+    }
+
+    fn end_sweep(&mut self, place: &Place) -> Result<(), CommitError> {
+        let swept = Arc::new(Placement::of(Place {
+            stale: Partitions::default(),
+            ..place.clone()
+        }));
+        self.begin().map_err(|error| not_written(error.into()))?;
+        // Its mark also deletes the last compacted segments.
+        self.commit_to_heap_with(self.node, &[], |writer| Ok(swept.write(&writer.connection)?))?;
+        self.shared.tree.clear(&place.stale);
+        self.placement = Arc::clone(&swept);
+        self.shared.announce(&self.node, &swept);
+        self.shared
+            .view
+            .show_place(self.node, swept, &HeapChanges::default(), &[]);
+        let Sweep { dropped, began, .. } = std::mem::take(&mut self.sweep);
+        tracing::info!(
+            partitions = place.stale.count(),
+            dropped,
+            records = self.node.records,
+            milliseconds = began.map(|began| began.elapsed().as_millis()),
+            "the sweep has ended"
+        );
+        Ok(())
+    }
+}
