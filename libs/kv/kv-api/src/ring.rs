@@ -108,6 +108,21 @@ pub struct RingStatus {
     pub last_change: Option<ChangeEnd>,
     /// When the present or the last change began, in Unix milliseconds; null if there was none.
     pub began_at_ms: Option<u64>,
+    /// The documents of that change that this kvfront has taken since it started, oldest first. At most the first and the 31 newest.
+    #[serde(default)]
+    pub phases: Vec<PhaseSeen>,
+}
+
+/// A document, and when a kvfront took it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct PhaseSeen {
+    /// The document's number.
+    pub number: u64,
+    /// Its phase.
+    pub phase: RingPhase,
+    /// Unix milliseconds.
+    pub at_ms: u64,
 }
 
 /// A node of the settled ring or of the next one.
