@@ -49,6 +49,8 @@ pub enum Command {
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Receive(Box<operator_tools::receive::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Ring(Box<operator_tools::ring::Args>),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Slo(Box<operator_tools::slo::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     SloWatch(Box<operator_tools::slo_watch::Args>),
@@ -86,7 +88,7 @@ pub struct UpArgs {
     #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
     pub data_dir: PathBuf,
 
-    /// An etcd to use instead of three kvstores, etcd://a:2379,b:2379,c:2379. The variable BACKENDS counts too if it names one
+    /// An etcd to use instead of kvstores, etcd://a:2379,b:2379,c:2379. The variable BACKENDS counts too if it names one
     #[arg(long, value_parser = etcd, value_name = "URL")]
     pub backends: Option<String>,
 

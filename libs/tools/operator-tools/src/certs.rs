@@ -27,10 +27,11 @@ use service::files::{lock_beside, make_private_folder, write_private};
 use crate::{ended, screen};
 
 /// The services of `compose.yml`, and `client` for people and their tools.
-const SERVICES: [&str; 13] = [
+const SERVICES: [&str; 14] = [
     "kvstore_a",
     "kvstore_b",
     "kvstore_c",
+    "kvstore_d",
     COORDINATOR,
     "gateway",
     "lb",

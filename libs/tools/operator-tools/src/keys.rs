@@ -100,6 +100,12 @@ impl SecretSource {
         Ok(())
     }
 
+    /// Like [`Self::authorize`], but a missing secret is an error only if one was specified, because an open installation has none.
+    pub(crate) fn authorize_if_closed(&self, urls: &str, credentials: &mut Credentials) -> anyhow::Result<()> {
+        let authorized = self.authorize(urls, credentials);
+        if self.is_given() { authorized } else { Ok(()) }
+    }
+
     fn read(&self) -> anyhow::Result<Secret> {
         if self.is_given() {
             return Ok(Secret::new(self.secret.required()?));

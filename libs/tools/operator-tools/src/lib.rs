@@ -3,6 +3,7 @@
 //! - [`doctor`]: finds problems and says what to do.
 //! - [`keys`]: API keys. [`audit`]: the audit log. [`certs`]: certificates for TLS between services.
 //! - [`kv`]: the KV from the command line. [`backup`]: a whole installation to a file, and back.
+//! - [`ring`]: adds, removes and replaces nodes of the KV.
 //! - [`slo`]: checks service level objectives. [`slo_watch`]: requests, errors and percentiles per interval.
 //! - [`receive`]: a receiver of webhooks.
 //! - [`workflow`]: starts and watches workflows.
@@ -21,6 +22,7 @@ pub mod kv;
 mod pieces;
 pub mod ports;
 pub mod receive;
+pub mod ring;
 pub mod screen;
 pub mod slo;
 pub mod slo_watch;

@@ -102,11 +102,7 @@ impl Args {
 
     fn credentials(&self, urls: &str) -> anyhow::Result<Credentials> {
         let mut credentials = self.client.credentials()?;
-        let authorized = self.source.authorize(urls, &mut credentials);
-        // A missing secret is an error only if one was specified, because an open installation has none.
-        if self.source.is_given() {
-            authorized?;
-        }
+        self.source.authorize_if_closed(urls, &mut credentials)?;
         Ok(credentials)
     }
 

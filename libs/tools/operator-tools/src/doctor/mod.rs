@@ -4,6 +4,7 @@ mod creators;
 mod etcd;
 mod finding;
 mod machine;
+mod nodes;
 mod project;
 mod security;
 mod services;

@@ -12,13 +12,12 @@ use serde_json::Value;
 
 use super::finding::Finding;
 use super::machine::Container;
+use super::nodes;
 use crate::gateway;
 use crate::ports::{self, Port};
 
 /// How long a port may take to answer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
-/// The largest clock difference that nodes accept, in milliseconds: the default of `MAX_CLOCK_SKEW_MS`.
-const CLOCK_SKEW_MAX_MS: i64 = 500;
 
 /// A service and what it needs.
 struct Service {
@@ -99,7 +98,7 @@ const SERVICES: [Service; 10] = [
 ];
 
 const KVSTORE_ADVICE: &str =
-    "one of three may be away; look at its log and its disk (docs/operations.md, \"A node lost its disk\")";
+    "one node may be away; look at its log and its disk (docs/operations.md, \"A node lost its disk\")";
 
 /// The answer of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -201,6 +200,9 @@ impl Probes {
             if self.etcd().is_some() && KVSTORES.contains(name) {
                 continue;
             }
+            if self.is_dispensable(name) && matches!(answer, Answer::Nobody | Answer::Stranger(_)) {
+                continue;
+            }
             findings.push(match answer {
                 Answer::Stranger(what) => Finding::ill(
                     *name,
@@ -287,10 +289,10 @@ impl Probes {
         let down: Vec<_> = service
             .needs
             .iter()
-            .filter(|name| self.is_down(name))
+            .filter(|name| self.is_down(name) && !self.is_dispensable(name))
             .copied()
             .collect();
-        // A kvfront needs only two of its three nodes.
+        // A kvfront serves while one node is down.
         let is_explained = if service.name == "kvfront" {
             down.len() >= 2 && self.etcd().is_none()
         } else {
@@ -324,6 +326,12 @@ impl Probes {
         self.containers.is_empty() && hosts.len() > 1
     }
 
+    /// Whether this is a kvstore that a change of the ring has removed, or is removing.
+    fn is_dispensable(&self, name: &str) -> bool {
+        let is_dispensable = |cluster| nodes::is_dispensable(cluster, name);
+        KVSTORES.contains(&name) && self.cluster.as_ref().is_some_and(is_dispensable)
+    }
+
     fn is_down(&self, name: &str) -> bool {
         let said = self
             .answers
@@ -355,48 +363,7 @@ impl Probes {
         if let Some(cluster) = self.etcd() {
             return super::etcd::examine(cluster);
         }
-        let Some(nodes) = self.cluster.as_ref().and_then(|cluster| cluster["nodes"].as_array()) else {
-            return Vec::new();
-        };
-        let mut findings = Vec::new();
-        for node in nodes {
-            let name = node["name"].as_str().unwrap_or("?");
-            let error = node["error"].as_str().unwrap_or("it does not answer");
-            let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
-            if node["up"] == false {
-                findings.push(Finding::ill(
-                    "cluster",
-                    format!("kvfront suspects {name}: {error}"),
-                    "nothing is lost while it is one of three: start it, hints and filling do the rest",
-                ));
-            } else if let Some(standing) = node["standing"].as_str().filter(|standing| *standing != "voting") {
-                findings.push(Finding::hint(
-                    "cluster",
-                    format!("{name} is {standing}"),
-                    "it is being filled or compared by itself: keep the other nodes up meanwhile",
-                ));
-            }
-            if ahead_ms.abs() > CLOCK_SKEW_MAX_MS {
-                findings.push(Finding::ill(
-                    "clock",
-                    format!("{name} is {ahead_ms} ms ahead of kvfront"),
-                    "mend the clock of the machine that is wrong (NTP)",
-                ));
-            }
-        }
-        let waiting = self
-            .cluster
-            .as_ref()
-            .and_then(|cluster| cluster["hints_waiting"].as_u64())
-            .unwrap_or(0);
-        if findings.is_empty() {
-            findings.push(Finding::ok(
-                "cluster",
-                format!("{} nodes up, {waiting} hints waiting", nodes.len()),
-            ));
-        }
-        findings.insert(0, Finding::ok("engine", "kvstore"));
-        findings
+        self.cluster.as_ref().map(nodes::examine).unwrap_or_default()
     }
 }
 

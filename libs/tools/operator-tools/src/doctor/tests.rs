@@ -7,6 +7,7 @@ use tokio::net::TcpListener;
 use super::machine::Container;
 use super::services::{Answer, Probes};
 use super::{Diagnosis, Finding, State};
+use crate::ring::examples::{ring, waiting};
 
 const ALL: [&str; 10] = [
     "kvstore_a",
@@ -162,6 +163,47 @@ fn the_cluster_tells_of_its_nodes() {
             (State::Ill, "c is 2000 ms ahead of kvfront")
         ]
     );
+}
+
+/// What is not well, if the ring is as given and the nodes `down` do not run.
+fn complaints(change: &kv_api::RingStatus, down: &[&'static str]) -> Vec<(State, String)> {
+    let node =
+        |node: &kv_api::RingNode| json!({"name": node.name, "up": !down.contains(&&*node.name), "error": "refused"});
+    let cluster = json!({"nodes": change.nodes.iter().map(node).collect::<Vec<_>>(), "change": change});
+    let absent: Vec<_> = down.iter().map(|name| (*name, Answer::Nobody)).collect();
+    let findings = Probes::with(&all_ready_but(&absent), Vec::new(), Some(cluster)).findings();
+    let unwell = findings.into_iter().filter(|finding| finding.state != State::Ok);
+    unwell.map(|finding| (finding.state, finding.found)).collect()
+}
+
+#[test]
+fn a_change_of_the_ring_is_ill_only_while_it_stands_still() {
+    let changing = ring(2, "kvstore_a kvstore_b kvstore_c +d");
+    let figures = "d joins; copying 40 %: 400 keys copied, 600 left";
+    assert_eq!(
+        complaints(&changing, &[]),
+        [(State::Hint, format!("{figures}, about 30 s"))]
+    );
+    assert_eq!(
+        complaints(&waiting(changing, "d does not respond"), &["d"]),
+        [
+            (State::Hint, "kvfront suspects d: refused".to_owned()),
+            (State::Ill, format!("{figures}; waiting: d does not respond"))
+        ]
+    );
+}
+
+#[test]
+fn a_node_that_leaves_or_has_left_is_not_missed() {
+    let replacing = complaints(&ring(2, "-kvstore_a kvstore_b kvstore_c +d"), &["kvstore_a"]);
+    assert!(
+        replacing.iter().all(|(state, _)| *state == State::Hint),
+        "{replacing:?}"
+    );
+    let replaced = ring(4, "kvstore_b kvstore_c d");
+    assert_eq!(complaints(&replaced, &["kvstore_a"]), []);
+    let member = complaints(&replaced, &["kvstore_a", "kvstore_b"]);
+    assert_eq!(member[0], (State::Ill, "port 9002: nobody listens".to_owned()));
 }
 
 async fn serve(router: Router) -> u16 {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Context as _;
 use http_client::Credentials;
+use kv_api::{RingPhase, RingStatus};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -74,6 +75,9 @@ pub(super) struct Cluster {
     pub(super) backends: u64,
     pub(super) hints_waiting: u64,
     pub(super) nodes: Vec<Node>,
+    /// Absent on etcd, and in older releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) change: Option<RingStatus>,
 }
 
 #[derive(Debug, Clone, Deserialize, serde::Serialize)]
@@ -137,6 +141,13 @@ impl Collector {
     async fn traffic(&self) -> anyhow::Result<Traffic> {
         let text = self.lb.text("/metrics").await?;
         Traffic::of(&text).context("/metrics at --url has no lb_requests_total: it is no lb")
+    }
+}
+
+impl Cluster {
+    /// The ring's status while it changes.
+    pub(super) fn changing(&self) -> Option<&RingStatus> {
+        self.change.as_ref().filter(|ring| ring.phase != RingPhase::Settled)
     }
 }
 

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use kv_api::NodeRole;
 use serde::Serialize;
 use slo::histogram::Histogram;
 
 use super::collect::{Cluster, Drone, Order, Snapshot, Stats, Traffic};
+use crate::ring::progress;
 
 /// Width of the fleet's bar, characters.
 const BAR_WIDTH: usize = 40;
@@ -153,6 +155,10 @@ impl Dashboard {
                 String::new()
             };
             let _ = writeln!(text, "KV     {up} of {backends} nodes up{down}, {hints_waiting} hints");
+        }
+        if let Some(ring) = self.cluster.as_ref().and_then(Cluster::changing) {
+            let waiting = if ring.waiting_for.is_some() { ", WAITING" } else { "" };
+            let _ = writeln!(text, "ring   {}{waiting}", progress::phase(ring));
         }
         if let Some(rates) = &self.traffic {
             let (requests, errors) = (number(rates.requests_per_sec, 1), number(rates.errors_per_sec, 1));
@@ -336,10 +342,21 @@ fn write_cluster(cluster: &Cluster, text: &mut String) {
         let ahead = node
             .clock_ahead_ms
             .map_or_else(|| "-".to_owned(), |ms| format!("{ms:+} ms"));
+        let mut in_ring = cluster.changing().into_iter().flat_map(|ring| &ring.nodes);
+        let role = in_ring.find(|other| other.name == node.name && other.role != NodeRole::Member);
+        let role = role.map_or_else(String::new, |node| format!(", {}", node.role.as_str()));
         let _ = writeln!(
             text,
-            "         {:<12} {up:<5} {standing:<9} keeps {hints} hints, clock {ahead}",
+            "         {:<12} {up:<5} {standing:<9} keeps {hints} hints, clock {ahead}{role}",
             node.name
+        );
+    }
+    if let Some(ring) = cluster.changing() {
+        let _ = writeln!(
+            text,
+            "ring     {}\n         {}",
+            progress::plan(ring),
+            progress::line(ring)
         );
     }
 }

@@ -6,9 +6,10 @@ use serde_json::json;
 use service::Shutdown;
 use tokio::net::TcpListener;
 
-use super::collect::{Collector, Traffic};
+use super::collect::{Collector, Snapshot, Traffic};
 use super::dashboard::Dashboard;
 use super::{Args, Table, View, layout, watch};
+use crate::ring::examples::{ring, waiting};
 
 #[derive(Parser)]
 struct Cli {
@@ -94,6 +95,23 @@ async fn figures_are_those_of_the_system() {
     ] {
         assert!(text.contains(line), "{line:?} in\n{text}");
     }
+}
+
+#[test]
+fn a_change_of_the_ring_is_shown() {
+    let change = waiting(ring(2, "a b c +d"), "d does not respond");
+    let cluster =
+        json!({"up": 3, "backends": 4, "hints_waiting": 0, "nodes": [{"name": "d", "up": false}], "change": change});
+    let snapshot = Snapshot {
+        cluster: Some(serde_json::from_value(cluster).unwrap()),
+        ..Snapshot::default()
+    };
+    let dashboard = Dashboard::new(&snapshot, None, 0);
+    let (full, short) = (dashboard.summary(), dashboard.short_summary());
+    let lines =
+        ", joining\nring     d joins\n         copying 40 %: 400 keys copied, 600 left; waiting: d does not respond\n";
+    assert!(full.ends_with(lines), "{full}");
+    assert!(short.ends_with("ring   copying 40 %, WAITING\n"), "{short}");
 }
 
 #[tokio::test]

@@ -1,0 +1,110 @@
+//! Findings about the kvstores and their ring, from the `/cluster` of a kvfront.
+
+use http_client::Url;
+use kv_api::{NodeRole, RingPhase, RingStatus};
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::finding::Finding;
+use crate::ring::progress;
+
+/// The largest clock difference that nodes accept, in milliseconds: the default of `MAX_CLOCK_SKEW_MS`.
+const CLOCK_SKEW_MAX_MS: i64 = 500;
+
+pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
+    let Some(nodes) = cluster["nodes"].as_array() else {
+        return Vec::new();
+    };
+    let ring = ring_of(cluster);
+    let mut findings = Vec::new();
+    for node in nodes {
+        let name = node["name"].as_str().unwrap_or("?");
+        let in_ring = ring.iter().flat_map(|ring| &ring.nodes).find(|node| node.name == name);
+        findings.extend(state(node, name, in_ring.map_or(NodeRole::Member, |node| node.role)));
+        let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
+        if ahead_ms.abs() > CLOCK_SKEW_MAX_MS {
+            findings.push(Finding::ill(
+                "clock",
+                format!("{name} is {ahead_ms} ms ahead of kvfront"),
+                "mend the clock of the machine that is wrong (NTP)",
+            ));
+        }
+    }
+    if findings.is_empty() {
+        let waiting = cluster["hints_waiting"].as_u64().unwrap_or(0);
+        findings.push(Finding::ok(
+            "cluster",
+            format!("{} nodes up, {waiting} hints waiting", nodes.len()),
+        ));
+    }
+    findings.insert(0, Finding::ok("engine", "kvstore"));
+    findings.extend(ring.as_ref().and_then(change));
+    findings
+}
+
+/// Whether the ring has changed and has no further need for a node with this name or host.
+pub(super) fn is_dispensable(cluster: &Value, service: &str) -> bool {
+    let is_its_host = |url: &str| Url::parse(url).is_ok_and(|url| url.host_str() == Some(service));
+    ring_of(cluster).is_some_and(|ring| {
+        let mut staying = ring.nodes.iter().filter(|node| node.role != NodeRole::Leaving);
+        ring.number > 1 && !staying.any(|node| node.name == service || is_its_host(&node.url))
+    })
+}
+
+/// `None` for a kvfront of an older release.
+fn ring_of(cluster: &Value) -> Option<RingStatus> {
+    RingStatus::deserialize(&cluster["change"]).ok()
+}
+
+fn state(node: &Value, name: &str, role: NodeRole) -> Option<Finding> {
+    if node["up"] == false {
+        let error = node["error"].as_str().unwrap_or("it does not answer");
+        let found = format!("kvfront suspects {name}: {error}");
+        return Some(match role {
+            NodeRole::Member => Finding::ill(
+                "cluster",
+                found,
+                "nothing is lost while it is the only one: start it, and hints and filling do the rest; \
+                 if it is gone for good, `dronedispatch ring replace`",
+            ),
+            NodeRole::Joining => Finding::hint("cluster", found, "it is joining, so the ring serves without it"),
+            NodeRole::Leaving => Finding::hint(
+                "cluster",
+                found,
+                "it is leaving: keep the other nodes up until the change is complete",
+            ),
+        });
+    }
+    // A joining node votes only after it has been admitted.
+    let standing = node["standing"]
+        .as_str()
+        .filter(|standing| *standing != "voting" && role != NodeRole::Joining)?;
+    Some(Finding::hint(
+        "cluster",
+        format!("{name} is {standing}"),
+        "it is being filled or compared by itself: keep the other nodes up meanwhile",
+    ))
+}
+
+fn change(ring: &RingStatus) -> Option<Finding> {
+    let under_way = format!("{}; {}", progress::plan(ring), progress::line(ring));
+    Some(match (ring.phase, &ring.waiting_for) {
+        (RingPhase::Settled, Some(reason)) => Finding::hint(
+            "ring",
+            format!("old copies have yet to be dropped; waiting: {reason}"),
+            "the ring serves meanwhile, and they only take disk space",
+        ),
+        (RingPhase::Settled, None) if ring.tidying => Finding::ok("ring", "settled; old copies are being dropped"),
+        (RingPhase::Settled, None) => return None,
+        (_, None) => Finding::hint(
+            "ring",
+            under_way,
+            "keep all nodes running; `dronedispatch ring status --watch` follows the change",
+        ),
+        (_, Some(_)) => Finding::ill(
+            "ring",
+            under_way,
+            "the change goes on once that is mended; `dronedispatch ring abandon` keeps the old ring (docs/ring.md)",
+        ),
+    })
+}

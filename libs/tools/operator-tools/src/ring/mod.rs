@@ -1,0 +1,268 @@
+//! `dronedispatch ring`: adds, removes and replaces KV nodes, and changes the number of copies.
+//!
+//! The kvfronts carry out a change. This command only requests it and reports its progress, so it can end at any moment.
+
+mod edit;
+#[cfg(test)]
+pub(crate) mod examples;
+mod failure;
+mod follow;
+mod kvfronts;
+mod meter;
+pub(crate) mod progress;
+mod report;
+mod requests;
+#[cfg(test)]
+mod tests;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args as ClapArgs, Subcommand};
+use kv_api::{RingPhase, RingStatus};
+use service::Shutdown;
+use service::auth::ClientArgs;
+use service::settings::at_least_one;
+
+use self::edit::{Edit, NewNode};
+use self::failure::Failure;
+use self::kvfronts::Kvfronts;
+use self::meter::Meter;
+use self::report::{Outcome, Report};
+use crate::keys::SecretSource;
+use crate::ports::{self, PortBase};
+use crate::{COULD_NOT_RUN, ended, run, screen};
+
+/// The largest `--timeout`: a day.
+const TIMEOUT_SEC_MAX: u64 = 86_400;
+
+const EXAMPLES: &str = "\
+Examples:
+  dronedispatch ring status
+  dronedispatch ring add d=http://10.0.0.4:9001
+  dronedispatch ring replace a e=http://10.0.0.5:9001
+  dronedispatch ring remove d
+  dronedispatch ring rf 3 --no-wait
+  dronedispatch ring status --watch";
+
+/// Add, remove and replace KV nodes, or change the number of copies, while the KV serves
+///
+/// A change goes on without this command: docs/ring.md. Exit codes: 0 done; 1 rejected, or abandoned by somebody else; 2 wrong usage;
+/// 3 the outcome is unknown; 4 no kvfront can be used; 130 Ctrl-C.
+#[derive(Debug, ClapArgs)]
+#[command(after_help = EXAMPLES, mut_arg("data_dir", |arg| arg.global(true)))]
+pub struct Args {
+    /// kvfront, http://host:port; several are separated by commas; by default the one of the system on this machine
+    #[arg(long, env = "KVFRONT_URL", value_name = "URL", global = true)]
+    url: Option<String>,
+
+    #[command(flatten)]
+    port_base: PortBase,
+
+    /// Stop following a change when no kvfront has responded for so many seconds
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=TIMEOUT_SEC_MAX), value_name = "SEC", global = true)]
+    timeout: u64,
+
+    /// Print the result as JSON
+    #[arg(long, global = true)]
+    json: bool,
+
+    #[command(flatten)]
+    source: SecretSource,
+
+    #[command(flatten)]
+    client: ClientArgs,
+
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Show the nodes, and how far a change has come
+    Status {
+        /// Follow a change that is under way to its end
+        #[arg(long, short)]
+        watch: bool,
+    },
+    /// Add running kvstores that hold no data
+    #[command(after_help = "Example:\n  dronedispatch ring add d=http://10.0.0.4:9001 e=http://10.0.0.5:9001 --rf 3")]
+    Add {
+        /// NAME=URL or a URL, as in BACKENDS. The kvfronts must reach it there
+        #[arg(required = true, value_delimiter = ',', value_parser = NewNode::parse, value_name = "NODE")]
+        nodes: Vec<NewNode>,
+        #[command(flatten)]
+        copies: Copies,
+        #[command(flatten)]
+        waiting: Waiting,
+    },
+    /// Remove nodes. Their keys move to the others, and then they erase their data
+    #[command(after_help = "Example:\n  dronedispatch ring remove d e")]
+    Remove {
+        /// The name or URL of a node
+        #[arg(required = true, value_delimiter = ',', value_name = "NODE")]
+        nodes: Vec<String>,
+        #[command(flatten)]
+        copies: Copies,
+        #[command(flatten)]
+        waiting: Waiting,
+    },
+    /// Replace nodes, dead or alive. Each new node takes the keys of its old one, and no others move
+    #[command(after_help = "Example:\n  dronedispatch ring replace a d=http://10.0.0.4:9001 b e=http://10.0.0.5:9001")]
+    Replace {
+        /// Pairs: the name or URL of a node, then NAME=URL of a running kvstore that holds no data
+        #[arg(required = true, num_args = 2.., value_names = ["OLD", "NEW"])]
+        pairs: Vec<String>,
+        #[command(flatten)]
+        waiting: Waiting,
+    },
+    /// Change the number of copies of each key
+    #[command(after_help = "Example:\n  dronedispatch ring rf 3")]
+    Rf {
+        /// At most the number of nodes. N copies on at least 2N-1 nodes tolerate the failure of N-1
+        #[arg(value_parser = at_least_one, value_name = "COPIES")]
+        copies: usize,
+        #[command(flatten)]
+        waiting: Waiting,
+    },
+    /// End the change that is under way, and keep the old ring. Nothing is lost
+    Abandon,
+}
+
+#[derive(Debug, ClapArgs)]
+struct Copies {
+    /// Change the number of copies in the same step
+    #[arg(long, value_parser = at_least_one, value_name = "COPIES")]
+    rf: Option<usize>,
+}
+
+#[derive(Debug, Clone, Copy, ClapArgs)]
+struct Waiting {
+    /// Return as soon as the change has begun
+    #[arg(long)]
+    no_wait: bool,
+}
+
+/// The command.
+#[must_use]
+pub fn main(args: &Args) -> ExitCode {
+    ended(run(|shutdown| run_command(args, shutdown)), COULD_NOT_RUN)
+}
+
+async fn run_command(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
+    let result = act(args, &shutdown).await;
+    if args.json {
+        let json = match &result {
+            Ok(report) => serde_json::to_string(report)?,
+            Err(failure) => serde_json::to_string(&failure.body())?,
+        };
+        screen::answer(&format!("{json}\n"))?;
+    }
+    match result {
+        Ok(report) if args.json => Ok(report.exit_code()),
+        Ok(report) => {
+            screen::answer(&report.text())?;
+            Ok(report.exit_code())
+        }
+        Err(failure) => {
+            screen::complain(&format!("error: {failure}"));
+            Ok(failure.exit_code())
+        }
+    }
+}
+
+async fn act(args: &Args, shutdown: &Shutdown) -> Result<Report, Failure> {
+    let kvfronts = args.connect()?;
+    let patience = Duration::from_secs(args.timeout);
+    let mut session = Session {
+        kvfronts,
+        patience,
+        shutdown,
+    };
+    match &args.action {
+        Action::Status { watch } => session.status(*watch).await,
+        Action::Add { nodes, copies, waiting } => session.change(&Edit::add(nodes, copies.rf), *waiting).await,
+        Action::Remove { nodes, copies, waiting } => session.change(&Edit::remove(nodes, copies.rf), *waiting).await,
+        Action::Replace { pairs, waiting } => session.change(&Edit::replace(pairs)?, *waiting).await,
+        Action::Rf { copies, waiting } => session.change(&Edit::rf(*copies), *waiting).await,
+        Action::Abandon => session.abandon().await,
+    }
+}
+
+impl Args {
+    fn connect(&self) -> Result<Kvfronts, Failure> {
+        let usage = |error: anyhow::Error| Failure::Usage(format!("{error:#}"));
+        let urls = self.port_base.url(self.url.as_deref(), ports::KVFRONT).map_err(usage)?;
+        let mut credentials = self.client.credentials().map_err(|error| usage(error.into()))?;
+        self.source
+            .authorize_if_closed(&urls, &mut credentials)
+            .map_err(usage)?;
+        Kvfronts::new(&urls, &credentials)
+    }
+}
+
+/// One run of the command.
+struct Session<'a> {
+    kvfronts: Kvfronts,
+    /// How long all kvfronts may be silent.
+    patience: Duration,
+    shutdown: &'a Shutdown,
+}
+
+impl Session<'_> {
+    async fn status(&mut self, watch: bool) -> Result<Report, Failure> {
+        let status = unless_stopped(self.shutdown, Failure::NotBegun, self.kvfronts.survey())
+            .await?
+            .status;
+        if watch && status.phase != RingPhase::Settled {
+            return self.follow(&status, status.clone()).await;
+        }
+        Ok(Report::of(status))
+    }
+
+    async fn change(&mut self, edit: &Edit, waiting: Waiting) -> Result<Report, Failure> {
+        let survey = unless_stopped(self.shutdown, Failure::NotBegun, self.kvfronts.survey()).await?;
+        // The nodes would reject an older kvfront from the first step of the change on.
+        if let Some(why) = survey.unable {
+            return Err(Failure::Unavailable(why));
+        }
+        let before = survey.status;
+        let wanted = edit.applied_to(&before)?;
+        let request = requests::begin(&mut self.kvfronts, &wanted, self.patience);
+        let begun = unless_stopped(self.shutdown, Failure::StoppedMidway, request).await?;
+        if waiting.no_wait && begun.phase != RingPhase::Settled {
+            return Ok(Report::after(Outcome::Running, &before, begun));
+        }
+        self.follow(&before, begun).await
+    }
+
+    async fn abandon(&mut self) -> Result<Report, Failure> {
+        let before = unless_stopped(self.shutdown, Failure::NotBegun, self.kvfronts.survey())
+            .await?
+            .status;
+        let request = requests::abandon(&mut self.kvfronts, &before, self.patience);
+        let after = unless_stopped(self.shutdown, Failure::StoppedMidway, request).await?;
+        Ok(Report::after(Outcome::AbandonedAsRequested, &before, after))
+    }
+
+    /// Follows the change of `begun` to its end. `before` names the nodes that it may leave outside.
+    async fn follow(&mut self, before: &RingStatus, begun: RingStatus) -> Result<Report, Failure> {
+        let mut meter = Meter::on_stderr();
+        meter.say(&progress::plan(&begun));
+        let following = follow::to_end(&mut self.kvfronts, &begun, self.patience, &mut meter);
+        let (outcome, end) = unless_stopped(self.shutdown, Failure::StoppedFollowing, following).await?;
+        Ok(Report::after(outcome, before, end).and_nodes_of(&begun))
+    }
+}
+
+/// The result of `work`, or `stopped` after Ctrl-C.
+async fn unless_stopped<T>(
+    shutdown: &Shutdown,
+    stopped: Failure,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::select! {
+        result = work => result,
+        () = shutdown.stopped() => Err(stopped),
+    }
+}

@@ -1,0 +1,160 @@
+//! What the command prints at its end: the ring, and what to do next.
+
+use kv_api::{ChangeEnd, NodeRole, RingNode, RingPhase, RingStatus};
+use serde::Serialize;
+use serde_json::json;
+
+use super::failure::NO;
+use super::progress;
+use crate::screen;
+
+/// The smallest ring that serves while a node is down has this many nodes and copies.
+const TOLERANT_NODES_MIN: usize = 3;
+const TOLERANT_RF_MIN: usize = 2;
+
+/// What became of a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Outcome {
+    Running,
+    Completed,
+    /// By somebody else.
+    Abandoned,
+    #[serde(rename = "abandoned")]
+    AbandonedAsRequested,
+    /// Another change has begun since, from a ring that is not the requested one.
+    Superseded,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Report {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) outcome: Option<Outcome>,
+    /// The nodes that the change has left outside.
+    pub(super) switch_off: Vec<String>,
+    /// The value of `BACKENDS` for the settled ring.
+    backends: String,
+    #[serde(flatten)]
+    status: RingStatus,
+}
+
+impl Report {
+    pub(super) fn of(status: RingStatus) -> Self {
+        let settled = status.nodes.iter().filter(|node| node.role != NodeRole::Joining);
+        Self {
+            outcome: None,
+            switch_off: Vec::new(),
+            backends: settled.map(backends_entry).collect::<Vec<_>>().join(","),
+            status,
+        }
+    }
+
+    pub(super) fn after(outcome: Outcome, before: &RingStatus, status: RingStatus) -> Self {
+        let outcome = Some(outcome);
+        Self {
+            outcome,
+            ..Self::of(status)
+        }
+        .and_nodes_of(before)
+    }
+
+    /// Notes the nodes of an earlier status that are in no ring any more.
+    pub(super) fn and_nodes_of(mut self, earlier: &RingStatus) -> Self {
+        let is_gone = |node: &&RingNode| !self.status.nodes.iter().any(|present| present.name == node.name);
+        let gone = earlier.nodes.iter().filter(is_gone);
+        self.switch_off.extend(gone.map(|node| node.name.clone()));
+        self.switch_off.sort();
+        self.switch_off.dedup();
+        self
+    }
+
+    pub(super) const fn exit_code(&self) -> u8 {
+        match self.outcome {
+            Some(Outcome::Abandoned | Outcome::Superseded) => NO,
+            None | Some(Outcome::Running | Outcome::Completed | Outcome::AbandonedAsRequested) => 0,
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let verdict = self.outcome.map(|outcome| match outcome {
+            Outcome::Running => "The change has begun.",
+            Outcome::Completed => "The change is complete.",
+            Outcome::Abandoned => "Somebody else has abandoned the change. The old ring serves, and nothing is lost.",
+            Outcome::AbandonedAsRequested => "The change is abandoned. The old ring serves, and nothing is lost.",
+            Outcome::Superseded => "Somebody else has changed the ring since. It is not as requested.",
+        });
+        let lines = verdict.map(str::to_owned).into_iter().chain(self.summary());
+        let lines = lines.chain([self.table()]).chain(self.next_steps());
+        lines.map(|line| line.trim_end().to_owned() + "\n").collect()
+    }
+
+    fn summary(&self) -> Vec<String> {
+        let status = &self.status;
+        let (number, rf) = (status.number, status.rf);
+        if status.phase != RingPhase::Settled {
+            return vec![
+                format!("ring {number}, RF {rf}: {}", progress::plan(status)),
+                progress::line(status),
+            ];
+        }
+        let last = match (self.outcome, status.last_change) {
+            (None, Some(ChangeEnd::Completed)) => "; the last change was completed",
+            (None, Some(ChangeEnd::Abandoned)) => "; the last change was abandoned",
+            _ => "",
+        };
+        let tidying = status.tidying.then(|| match &status.waiting_for {
+            Some(reason) => format!("Old copies have yet to be dropped; waiting: {reason}"),
+            None => "Old copies are being dropped in the background.".to_owned(),
+        });
+        let first = format!("ring {number}, RF {rf}: settled{last}");
+        [first].into_iter().chain(tidying).collect()
+    }
+
+    fn table(&self) -> String {
+        let percent = |share: f64| format!("{:.0} %", share * 100.0);
+        let row = |node: &RingNode| {
+            let next = node
+                .next_share
+                .map_or_else(String::new, |next| format!(" -> {}", percent(next)));
+            json!({
+                "node": node.name,
+                "url": node.url,
+                "role": node.role,
+                "state": if node.up { "up" } else { "DOWN" },
+                "records": node.records,
+                "share": percent(node.share) + &next,
+            })
+        };
+        let rows: Vec<_> = self.status.nodes.iter().map(row).collect();
+        screen::table(&rows, &["node", "url", "role", "state", "records", "share"])
+    }
+
+    fn next_steps(&self) -> Vec<String> {
+        let (status, mut steps) = (&self.status, Vec::new());
+        let goal = status.nodes.iter().filter(|node| node.role != NodeRole::Leaving);
+        if goal.count() < TOLERANT_NODES_MIN || status.next_rf.unwrap_or(status.rf) < TOLERANT_RF_MIN {
+            steps.push(format!(
+                "Warning: with fewer than {TOLERANT_NODES_MIN} nodes or {TOLERANT_RF_MIN} copies, keys are unavailable while any node is down."
+            ));
+        }
+        if !self.switch_off.is_empty() {
+            steps.push(format!("You can switch off {} now.", self.switch_off.join(", ")));
+        }
+        if status.phase != RingPhase::Settled {
+            steps.push("Keep all nodes running. `dronedispatch ring status --watch` follows the change.".to_owned());
+        } else if self.outcome == Some(Outcome::Completed) || (self.outcome.is_none() && status.number > 1) {
+            steps.push("Settings for the next start of each kvfront (none needs a restart now):".to_owned());
+            steps.push(format!("  BACKENDS={}\n  RF={}", self.backends, status.rf));
+        }
+        steps
+    }
+}
+
+/// A node without a name of its own is named by its URL.
+fn backends_entry(node: &RingNode) -> String {
+    if node.name.contains(':') {
+        node.url.clone()
+    } else {
+        format!("{}={}", node.name, node.url)
+    }
+}
