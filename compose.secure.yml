@@ -11,6 +11,7 @@ services:
   kvstore_a: *secure
   kvstore_b: *secure
   kvstore_c: *secure
+  kvstore_d: *secure
   kvfront: *secure
   kvfront_2: *secure
   gateway: *secure

@@ -24,6 +24,9 @@ services:
   kvstore_c:
     volumes: ["${SECRETS_DIR:-./secrets}/certs/kvstore_c:/certs:ro"]
     environment: *tls
+  kvstore_d:
+    volumes: ["${SECRETS_DIR:-./secrets}/certs/kvstore_d:/certs:ro"]
+    environment: *tls
   kvfront: &kvfront
     volumes: ["${SECRETS_DIR:-./secrets}/certs/kvfront:/certs:ro"]
     environment: *tls

@@ -156,6 +156,17 @@ services:
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${KVSTORE_C_PORT:-9003}
     volumes: ["kvstore_c_data:/data"]
     ports: ["${BIND_ADDR:-127.0.0.1}:${KVSTORE_C_PORT:-9003}:9000"]
+  # A fourth node. It holds nothing until it is added to the ring (docs/ring.md):
+  #   echo COMPOSE_PROFILES=four-nodes >> .env && docker compose up -d kvstore_d
+  #   docker compose exec kvfront dronedispatch ring add kvstore_d=http://kvstore_d:9000
+  kvstore_d:
+    <<: *kvstore
+    profiles: [four-nodes]
+    environment:
+      <<: *kvstore_environment
+      PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${KVSTORE_D_PORT:-9004}
+    volumes: ["kvstore_d_data:/data"]
+    ports: ["${BIND_ADDR:-127.0.0.1}:${KVSTORE_D_PORT:-9004}:9000"]
 
   kvfront: &kvfront
     <<: *service
@@ -537,4 +548,5 @@ volumes:
   kvstore_a_data:
   kvstore_b_data:
   kvstore_c_data:
+  kvstore_d_data:
   rabbitmq_data:

@@ -8,6 +8,8 @@ rule_files: ["*.rules.yml"]
 scrape_configs:
   - job_name: kvstore
     static_configs: [{ targets: ["kvstore_a:9000", "kvstore_b:9000", "kvstore_c:9000"] }]
+    # Found by name, so that it is a target only while it runs. Once it is in the ring, NodeSuspected reports its absence.
+    dns_sd_configs: [{ names: [kvstore_d], type: A, port: 9000, refresh_interval: 10s }]
   - job_name: kvfront
     dns_sd_configs: [{ names: [kvfront, kvfront_2], type: A, port: 9000, refresh_interval: 10s }]
   - job_name: gateway

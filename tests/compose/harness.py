@@ -40,7 +40,8 @@ REQUEST_SEC = 5  # one HTTP request
 
 # Published ports by the variable of compose.yml that moves them.
 PORTS = [
-    "LB_PORT", "LB_2_PORT", "KVFRONT_PORT", "KVSTORE_A_PORT", "KVSTORE_B_PORT", "KVSTORE_C_PORT", "RABBIT_PORT", "RABBIT_UI_PORT", "CHAOS_PORT",
+    "LB_PORT", "LB_2_PORT", "KVFRONT_PORT", "KVSTORE_A_PORT", "KVSTORE_B_PORT", "KVSTORE_C_PORT", "KVSTORE_D_PORT",
+    "RABBIT_PORT", "RABBIT_UI_PORT", "CHAOS_PORT",
 ]  # fmt: skip
 
 
