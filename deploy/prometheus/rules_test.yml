@@ -74,15 +74,56 @@ tests:
           - exp_labels: { node: kvstore_a, severity: ticket }
             exp_annotations:
               summary: kvfront suspects the node kvstore_a
-              description: "Nothing is lost while it is one of three: start it."
+              description: "Nothing is lost while it is the only one: start it, or replace it (docs/ring.md)."
       - { eval_time: 3m, alertname: TwoNodesSuspected, exp_alerts: [] }
       - eval_time: 5m
         alertname: TwoNodesSuspected
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: two nodes of the KV are away
+              summary: 2 nodes of the KV are away
               description: "Some keys have no quorum: orders are answered with 503. Start one of them."
+
+  # Two nodes away are no page while they are joining, nor with three copies.
+  - interval: 1m
+    input_series:
+      - { series: 'kvfront_node_suspected{node="d"}', values: "1x15" }
+      - { series: 'kvfront_node_suspected{node="e"}', values: "1x15" }
+      - { series: 'kvfront_node_joining{node="d"}', values: "1x4 0x10" }
+      - { series: 'kvfront_node_joining{node="e"}', values: "1x4 0x10" }
+      - { series: kvfront_ring_may_be_missing, values: "1x4 2x4 1x5" }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: TwoNodesSuspected, exp_alerts: [] }
+      - { eval_time: 9m, alertname: TwoNodesSuspected, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TwoNodesSuspected",alertstate="firing"})
+        eval_time: 14m
+        exp_samples: [{ value: 1 }]
+
+  # A change begins at 20 min, copies until 50 min, stands still, and is abandoned at 80 min. Hints wait all the time.
+  - interval: 1m
+    input_series:
+      - { series: kvfront_ring_changing, values: "0x19 1x59 0x20" }
+      - { series: kvfront_ring_keys_left, values: "0x19 9000-100x30 6000x28 0x20" }
+      - { series: 'kvfront_hints_waiting{node="a"}', values: "0x19 5x80" }
+      - { series: 'kvfront_node_suspected{node="a"}', values: "0x100" }
+    alert_rule_test:
+      - { eval_time: 19m, alertname: RingChangeStuck, exp_alerts: [] }
+      - { eval_time: 28m, alertname: RingChangeStuck, exp_alerts: [] }
+      - { eval_time: 50m, alertname: RingChangeStuck, exp_alerts: [] }
+      - eval_time: 66m
+        alertname: RingChangeStuck
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: a change of the ring does not advance
+              description: "`dronedispatch ring status` says what it waits for. Mend that, or run `dronedispatch ring abandon`."
+      - { eval_time: 81m, alertname: RingChangeStuck, exp_alerts: [] }
+      - { eval_time: 79m, alertname: HintsDoNotGoHome, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HintsDoNotGoHome",alertstate="firing"})
+        eval_time: 90m
+        exp_samples: [{ value: 1 }]
 
   # A service that is found by name vanishes when it is stopped; the others are there.
   - interval: 15s

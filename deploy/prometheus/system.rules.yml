@@ -35,13 +35,16 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'kvfront suspects the node {{ $labels.node }}'
-          description: 'Nothing is lost while it is one of three: start it.'
+          description: 'Nothing is lost while it is the only one: start it, or replace it (docs/ring.md).'
+      # Two with RF=2. A larger RF tolerates more, and nodes that are still joining count for no quorum.
       - alert: TwoNodesSuspected
-        expr: 'sum(max by (node) (kvfront_node_suspected)) > 1'
+        expr: |-
+          sum(max by (node) (kvfront_node_suspected) unless on (node) kvfront_node_joining == 1)
+          > on () (clamp_min(min(kvfront_ring_may_be_missing), 1) or vector(1))
         for: 15s
         labels: { severity: page }
         annotations:
-          summary: 'two nodes of the KV are away'
+          summary: '{{ $value }} nodes of the KV are away'
           description: 'Some keys have no quorum: orders are answered with 503. Start one of them.'
       - alert: NodeNotVoting
         expr: 'min by (node) (kvfront_node_voting) == 0'
@@ -50,8 +53,20 @@ groups:
         annotations:
           summary: 'the node {{ $labels.node }} does not vote'
           description: 'It is being filled for half an hour: docs/operations.md, "A node lost its disk".'
+      - alert: RingChangeStuck
+        expr: |-
+          max(min_over_time(kvfront_ring_changing[10m])) == 1
+          and on () max(kvfront_ring_keys_left) >= max(kvfront_ring_keys_left offset 10m)
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'a change of the ring does not advance'
+          description: '`dronedispatch ring status` says what it waits for. Mend that, or run `dronedispatch ring abandon`.'
+      # Nodes keep their hints while the ring changes.
       - alert: HintsDoNotGoHome
-        expr: 'sum(max by (node) (kvfront_hints_waiting)) > 0 and on () sum(max by (node) (kvfront_node_suspected)) == 0'
+        expr: |-
+          sum(max by (node) (kvfront_hints_waiting)) > 0 and on () sum(max by (node) (kvfront_node_suspected)) == 0
+          unless on () kvfront_ring_changing == 1
         for: 5m
         labels: { severity: ticket }
         annotations:
