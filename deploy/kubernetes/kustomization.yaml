@@ -12,6 +12,7 @@ images:
 configMapGenerator:
   - name: settings
     literals:
+      # Change this only to the value that `dronedispatch ring` prints.
       - BACKENDS=a=http://kvstore-0.kvstore:9000,b=http://kvstore-1.kvstore:9000,c=http://kvstore-2.kvstore:9000
       - KV_URL=http://kvfront-0.kvfront:9000,http://kvfront-1.kvfront:9000
       - TARGET_URL=http://gateway:8000

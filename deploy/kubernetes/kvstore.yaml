@@ -1,4 +1,5 @@
-# A node is ready only while it votes, so evictions never take two away. Their number is fixed by BACKENDS.
+# A node is ready only while it votes, so evictions never take two away.
+# `replicas` only starts and stops pods. Raise it before `dronedispatch ring add`, and lower it after `ring remove`: docs/kubernetes.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: kvstore }
