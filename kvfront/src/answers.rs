@@ -5,12 +5,11 @@
 use std::sync::Arc;
 
 use kv_api::{AnswerError, CasAnswer, LockAnswer, OkAnswer, Operation, PutAnswer};
+use register::Ballot;
 use register::change::Answer;
 use register::proposer::Outcome;
-use register::{Ballot, Key};
 
-use crate::front::NotStarted;
-use crate::ring::Ring;
+use crate::admission::NotStarted;
 
 /// Why an operation has no proper answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -142,14 +141,7 @@ pub(crate) struct RegisterAnswer {
 }
 
 impl RegisterAnswer {
-    /// The answer of an operation on `key`; an error when it has none.
-    pub(crate) fn of(outcome: Outcome, key: &Key, ring: &Ring) -> Result<Self, OpError> {
-        Self::named(outcome, |rank| {
-            ring.preference(key).names.get(rank).map(ToString::to_string)
-        })
-    }
-
-    /// The same, with another way to name the replicas that were silent.
+    /// The answer of an operation; an error when it has none. `name_of` names the replica of a rank.
     pub(crate) fn named(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
         match outcome {
             Outcome::Answered { answer, copies } => Ok(Self { answer, copies }),

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use register::HlcTime;
 use register::ballot::SkewError;
-use register::proposer::{Action, Coordinator, Event, Limits, Operation};
+use register::proposer::{Action, Coordinator, Event, Limits, Members, Operation};
 use service::clock::WallClock;
 
 /// The hybrid logical clock and what the coordinator remembers, behind one lock.
@@ -85,6 +85,12 @@ impl Clocks {
     pub(crate) fn step(&self, operation: &mut Operation, event: Event) -> Vec<Action> {
         let now = self.now_unix_ms();
         operation.handle(&mut self.lock(), now, event)
+    }
+
+    /// Lets an operation go on under a newer ring document.
+    pub(crate) fn move_to(&self, operation: &mut Operation, members: Members) -> Vec<Action> {
+        let now = self.now_unix_ms();
+        operation.move_to(&mut self.lock(), now, members)
     }
 
     fn lock(&self) -> MutexGuard<'_, Coordinator> {

@@ -11,7 +11,7 @@ use service::settings::{CommonArgs, SettingError, at_least_one, positive, switch
 use service::traces::TraceArgs;
 
 use crate::etcd_config::EtcdArgs;
-use crate::ring::{Backend, Ring, RingError};
+use crate::ring::{Backend, RingError};
 
 /// The largest `MAX_VALUE_BYTES`: a batch or page with a few such values still fits every limit on the way.
 const MAX_VALUE_BYTES_MAX: usize = 4 << 20;
@@ -116,23 +116,35 @@ pub struct Config {
     #[arg(long, env = "MAX_CONCURRENT_OPS", default_value = "4096", value_name = "OPERATIONS", value_parser = at_least_one)]
     pub max_concurrent_ops: usize,
 
+    /// Names and URLs of nodes that are not in the first ring, but may have joined since. For a program that starts the nodes itself.
+    #[arg(skip)]
+    pub later_nodes: Vec<(String, String)>,
+
     /// How to get into etcd.
     #[command(flatten)]
     pub etcd: EtcdArgs,
 }
 
 impl Config {
-    /// The ring these settings describe.
+    /// The nodes of `BACKENDS`.
     ///
     /// # Errors
-    /// `BACKENDS` or `RF` cannot be used.
-    pub fn ring(&self) -> Result<Ring, RingError> {
-        // With a certificate both schemes mean TLS. A node's URL may be its name in the ring, which must not change.
-        let backends = match self.door.security.tls.tls_cert {
-            Some(_) => self.backends.replace("https://", "http://"),
-            None => self.backends.clone(),
-        };
-        Ring::new(Backend::parse_list(&backends)?, self.rf)
+    /// `BACKENDS` cannot be used.
+    pub fn nodes(&self) -> Result<Vec<Backend>, RingError> {
+        Backend::parse_list(&Backend::with_plain_scheme(&self.backends, self.has_tls()))
+    }
+
+    pub(crate) fn later_nodes(&self) -> Result<Vec<Backend>, RingError> {
+        let entries = self.later_nodes.iter().map(|(name, url)| format!("{name}={url}"));
+        entries
+            .map(|entry| Backend::parse(&Backend::with_plain_scheme(&entry, self.has_tls())))
+            .collect()
+    }
+
+    /// Whether the nodes are reached over TLS.
+    #[must_use]
+    pub fn has_tls(&self) -> bool {
+        self.door.security.tls.tls_cert.is_some()
     }
 
     /// Pause between two hint flushes.
@@ -209,12 +221,9 @@ impl Program for Config {
         if self.etcd.target(&self.backends)?.is_some() {
             return Ok(());
         }
-        match self.ring() {
+        // Whether `RF` fits is checked at the start, because it does not matter if the nodes have stored a ring.
+        match self.nodes() {
             Ok(_) => Ok(()),
-            Err(RingError::BadRf { rf, nodes }) => {
-                let takes = format!("a whole number from 1 to the number of nodes in BACKENDS, which is {nodes}");
-                Err(SettingError::new("RF", rf, takes))
-            }
             Err(error) => {
                 let takes = format!(
                     "distinct nodes like http://kvstore_a:9000 or a=http://kvstore_a:9000, comma-separated ({error})"
@@ -263,7 +272,6 @@ mod tests {
         let three = ["--backends", "http://a:1,http://b:1,http://c:1"];
         for (args, parts) in [
             (vec!["--backends", "ftp://a:1"], vec!["BACKENDS", "ftp"]),
-            (vec![three[0], three[1], "--rf", "4"], vec!["RF", "4", "which is 3"]),
             (
                 vec![three[0], three[1], "--max-clock-skew-ms", "0"],
                 vec!["MAX_CLOCK_SKEW_MS", "60000"],

@@ -3,6 +3,9 @@
 //!
 //! Operations that are driven together share a mailbox, a timer and the wake-ups of their task, and what they send to one node at a time is
 //! queued as one. So a hundred of them cost little more than their steps.
+//!
+//! When the ring changes, an operation moves to the newest document at its next timer. A round that nodes reject ends in a pause of a few
+//! milliseconds, so that is soon. And a round whose answers are on their way is not given up, which would leave its outcome to be learnt.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -11,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use register::Request;
-use register::proposer::{Action, Event, Limits, Operation, Outcome};
+use register::proposer::{Action, Event, Limits, Members, Operation, Outcome};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::metrics::{FrontMetrics, OpKind};
@@ -27,7 +30,7 @@ const ACCEPT_MARGIN: Duration = SUSPECT_AFTER;
 
 /// Operations that one task drives, each under a number that the task has given it.
 pub(crate) struct Driver<'a> {
-    transport: &'a Transport,
+    transport: &'a Arc<Transport>,
     metrics: &'a FrontMetrics,
     /// How long an operation may take.
     deadline: Duration,
@@ -39,10 +42,10 @@ pub(crate) struct Driver<'a> {
     timers: BinaryHeap<Reverse<(Instant, u32, Timer)>>,
     /// What has arrived, and is next to be looked at.
     events: Vec<(u32, Event)>,
-    /// Failure events for accepts that were not sent because the deadline was too close.
+    /// Failure events for requests that were not sent, such as accepts too close to the deadline.
     unsent: VecDeque<Event>,
     outbox: Outbox,
-    ended: Vec<(u32, Outcome)>,
+    ended: Vec<(u32, Finished)>,
     /// The refusals that the operations in `ended` gave to waiting changes.
     refusals: Vec<Refusals>,
     /// Runs out no later than the first timer. Reset only when it has run out: most operations end long before.
@@ -59,6 +62,39 @@ pub(crate) struct Running {
     pub(crate) started: Instant,
     /// The last failure.
     pub(crate) trouble: Option<String>,
+    pub(crate) scope: Scope,
+    /// Its transport, once it has moved to a newer ring document than the driver's.
+    pub(crate) moved: Option<Arc<Transport>>,
+}
+
+/// Under which ring documents an operation may run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// It follows the ring.
+    AnyDocument,
+    /// Its outcome is unknown if the ring changes before it ends.
+    ThisDocument,
+}
+
+/// An operation that has ended.
+#[derive(Debug)]
+pub(crate) struct Finished {
+    pub(crate) outcome: Outcome,
+    /// The list that the ranks in the outcome refer to.
+    pub(crate) preference: Arc<Preference>,
+}
+
+/// The nodes of a list, as an operation needs them.
+pub(crate) fn members_of(preference: &Preference, transport: &Transport) -> Members {
+    Members {
+        lists: preference.lists.clone(),
+        names: preference.names.clone(),
+        suspected: preference
+            .nodes
+            .iter()
+            .map(|&node| transport.is_suspected(node))
+            .collect(),
+    }
 }
 
 /// What is due.
@@ -70,7 +106,7 @@ enum Timer {
 }
 
 impl<'a> Driver<'a> {
-    pub(crate) fn new(transport: &'a Transport, metrics: &'a FrontMetrics, limits: &Limits) -> Self {
+    pub(crate) fn new(transport: &'a Arc<Transport>, metrics: &'a FrontMetrics, limits: &Limits) -> Self {
         Self {
             transport,
             metrics,
@@ -108,7 +144,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Runs until at least one operation has ended, and returns the outcomes by number. Empty when none is running. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> Vec<(u32, Outcome)> {
+    pub(crate) async fn next(&mut self) -> Vec<(u32, Finished)> {
         loop {
             self.work();
             if !self.ended.is_empty() || self.running_now == 0 {
@@ -141,10 +177,34 @@ impl<'a> Driver<'a> {
     /// Handles one event, then the failures of accepts that were too late to send. Those go before any other event. Otherwise a deadline
     /// event would count the unsent accepts as in flight.
     fn step(&mut self, number: u32, event: Event, now: Instant) {
+        if matches!(event, Event::Start | Event::Wake { .. }) && self.transport.is_outdated() {
+            self.follow_ring(number, now);
+        }
         self.step_once(number, event, now);
         while let Some(failed) = self.unsent.pop_front() {
             self.step_once(number, failed, now);
         }
+    }
+
+    /// Moves an operation to the newest ring document, unless it is there already.
+    fn follow_ring(&mut self, number: u32, now: Instant) {
+        let Some(Some(running)) = self.running.get_mut(number as usize) else {
+            return;
+        };
+        if running.scope == Scope::ThisDocument {
+            let reason = "the ring has changed".to_owned();
+            return self.end(number, Outcome::Unknown { reason });
+        }
+        let transport = running.moved.as_ref().unwrap_or(self.transport);
+        if !transport.is_outdated() {
+            return;
+        }
+        let transport = transport.latest();
+        running.preference = Arc::clone(transport.ring().preference(running.operation.key()));
+        let members = members_of(&running.preference, &transport);
+        let actions = transport.clocks().move_to(&mut running.operation, members);
+        (running.moved, running.trouble) = (Some(transport), None);
+        self.act(number, actions, now);
     }
 
     fn step_once(&mut self, number: u32, event: Event, now: Instant) {
@@ -154,8 +214,16 @@ impl<'a> Driver<'a> {
         if let Event::Failed { reason, .. } = &event {
             running.trouble = Some(reason.clone());
         }
+        let actions = self.transport.clocks().step(&mut running.operation, event);
+        self.act(number, actions, now);
+    }
+
+    fn act(&mut self, number: u32, actions: Vec<Action>, now: Instant) {
+        let Some(Some(running)) = self.running.get(number as usize) else {
+            return;
+        };
         let mut done = None;
-        for action in self.transport.clocks().step(&mut running.operation, event) {
+        for action in actions {
             match action {
                 Action::Send {
                     round,
@@ -171,13 +239,27 @@ impl<'a> Driver<'a> {
                     };
                     self.unsent.push_back(failed);
                 }
+                Action::Send { round, rank, .. }
+                    if running.operation.key().is_ring()
+                        && !self.transport.knows_documents(running.preference.nodes[rank]) =>
+                {
+                    self.unsent.push_back(Event::Failed {
+                        round,
+                        rank,
+                        delivered: false,
+                        reason: "the node has not shown that it knows ring documents".to_owned(),
+                    });
+                }
                 Action::Send { round, rank, request } => {
                     if running.kind == OpKind::Get && matches!(request, Request::Install { .. }) {
                         self.metrics.read_repair();
                     }
                     let ticket = Ticket::new(Arc::clone(&self.mailbox), number, round, rank);
                     let (node, key) = (running.preference.nodes[rank], running.operation.key().clone());
-                    self.outbox.add(node, key, request, ticket, now);
+                    match &running.moved {
+                        None => self.outbox.add(node, key, request, ticket, now),
+                        Some(transport) => transport.send_ticket(node, key, request, ticket),
+                    }
                 }
                 Action::Wake { timer, after_ms } => {
                     let at = now + Duration::from_millis(after_ms);
@@ -204,7 +286,8 @@ impl<'a> Driver<'a> {
         if let Some(turn) = running.turn {
             self.refusals.extend(turn.end(&running.operation));
         }
-        self.ended.push((number, outcome));
+        let preference = running.preference;
+        self.ended.push((number, Finished { outcome, preference }));
     }
 
     fn is_running(&self, number: u32) -> bool {
@@ -253,5 +336,11 @@ impl<'a> Driver<'a> {
                 }
             }
         }
+    }
+}
+
+impl Drop for Driver<'_> {
+    fn drop(&mut self) {
+        (0..self.running_now).for_each(|_| self.metrics.op_dropped());
     }
 }

@@ -7,8 +7,7 @@ use http_client::Credentials;
 use kv_api::ExportPage;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use register::Key;
-use register::proposer::{Limits, Outcome};
+use register::proposer::Limits;
 use service::Tasks;
 use service::clock::system_clock;
 use service::metrics::Metrics;
@@ -18,19 +17,20 @@ use crate::answers::{OpError, RegisterAnswer};
 use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::front::{Front, KeyCommand, NotStarted};
+use crate::fronts::Fronts;
 use crate::metrics::FrontMetrics;
 use crate::on_etcd::EtcdEngine;
 use crate::scan::ScanRange;
 use crate::transport::Transport;
 use crate::upkeep::Upkeep;
 use crate::watch::Hub;
-use crate::{export, scan};
+use crate::{export, first_ring, scan};
 
 /// etcd's futures are boxed here, so that they do not enlarge those of our own nodes.
 #[derive(Debug)]
 pub(crate) enum Engine {
     Nodes {
-        front: Arc<Front>,
+        fronts: Arc<Fronts>,
         upkeep: Arc<Upkeep>,
         hub: Arc<Hub>,
     },
@@ -39,7 +39,7 @@ pub(crate) enum Engine {
 
 impl Engine {
     /// Starts the engine that `BACKENDS` names, with its background loops.
-    pub(crate) fn start(
+    pub(crate) async fn start(
         config: &Config,
         credentials: &Credentials,
         registry: &Metrics,
@@ -57,32 +57,33 @@ impl Engine {
             return Ok(Self::Etcd(EtcdEngine::start(target, config, clocks, registry, tasks)));
         }
         running.get_or_create(&[("engine", "kvstore")]).set(1);
-        let (ring, metrics) = (config.ring()?, Arc::new(FrontMetrics::new(registry)));
-        let transport = Transport::start_with(ring.backends(), ring.epoch(), clocks, &metrics, credentials);
-        let front = Arc::new(Front::new(
-            ring,
+        let newest = first_ring::find(config, credentials, &clocks).await?;
+        let metrics = Arc::new(FrontMetrics::new(registry));
+        let transport = Transport::start_with(newest, clocks, &metrics, credentials);
+        let front = Front::new(
             transport,
             metrics,
             limits,
             config.read_repair,
             config.max_concurrent_ops,
-        ));
+        );
+        let fronts = Fronts::new(Arc::new(front), config.has_tls());
         Ok(Self::Nodes {
-            upkeep: Arc::new(Upkeep::start(&front, config, tasks)),
-            hub: Hub::start(Arc::clone(&front), tasks),
-            front,
+            upkeep: Upkeep::start(&fronts, config, tasks),
+            hub: Hub::start(fronts.current(), tasks),
+            fronts,
         })
     }
 
     pub(crate) async fn stop(&self) {
-        if let Self::Nodes { front, .. } = self {
-            front.transport.stop().await;
+        if let Self::Nodes { fronts, .. } = self {
+            fronts.current().transport.stop().await;
         }
     }
 
     pub(crate) fn clocks(&self) -> &Clocks {
         match self {
-            Self::Nodes { front, .. } => &front.clocks,
+            Self::Nodes { fronts, .. } => fronts.clocks(),
             Self::Etcd(etcd) => &etcd.clocks,
         }
     }
@@ -90,7 +91,7 @@ impl Engine {
     /// The number of nodes or members.
     pub(crate) fn backends(&self) -> usize {
         match self {
-            Self::Nodes { front, .. } => front.ring.backends().len(),
+            Self::Nodes { fronts, .. } => fronts.current().ring.backends().len(),
             Self::Etcd(etcd) => etcd.members,
         }
     }
@@ -98,7 +99,7 @@ impl Engine {
     /// The copies that a write needs.
     pub(crate) fn rf(&self) -> usize {
         match self {
-            Self::Nodes { front, .. } => front.ring.rf(),
+            Self::Nodes { fronts, .. } => fronts.rf(),
             Self::Etcd(etcd) => etcd.majority(),
         }
     }
@@ -106,7 +107,7 @@ impl Engine {
     /// See [`Front::admit`].
     pub(crate) async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
         match self {
-            Self::Nodes { front, .. } => front.admit(operations).await,
+            Self::Nodes { fronts, .. } => fronts.admit(operations).await,
             Self::Etcd(etcd) => etcd.slots.take(operations),
         }
     }
@@ -114,52 +115,49 @@ impl Engine {
     /// See [`Front::room_for`].
     pub(crate) fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
         match self {
-            Self::Nodes { front, .. } => front.room_for(operations),
+            Self::Nodes { fronts, .. } => fronts.room_for(operations),
             Self::Etcd(etcd) => etcd.slots.check(operations),
         }
     }
 
-    /// Runs one command. An error is a failure that a retry would meet again.
-    pub(crate) async fn run(&self, command: KeyCommand) -> Result<Outcome, OpError> {
+    /// Runs one command.
+    pub(crate) async fn run(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
         match self {
-            Self::Nodes { front, .. } => Ok(front.run(command).await),
-            Self::Etcd(etcd) => Box::pin(etcd.run(command)).await,
+            Self::Nodes { fronts, .. } => fronts.current().answer(command).await,
+            Self::Etcd(etcd) => etcd.answer(Box::pin(etcd.run(command)).await?),
         }
     }
 
     /// See [`Front::run_all`].
-    pub(crate) async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Result<Outcome, OpError>> {
+    pub(crate) async fn run_all(
+        &self,
+        commands: Vec<KeyCommand>,
+        at_once: usize,
+    ) -> Vec<Result<RegisterAnswer, OpError>> {
         match self {
-            Self::Nodes { front, .. } => front.run_all(commands, at_once).await.into_iter().map(Ok).collect(),
+            Self::Nodes { fronts, .. } => fronts.current().answer_all(commands, at_once).await,
             Self::Etcd(etcd) => {
                 stream::iter(commands)
                     .map(|command| etcd.run(command))
                     .buffered(at_once)
+                    .map(|outcome| etcd.answer(outcome?))
                     .collect()
                     .await
             }
         }
     }
 
-    /// The answer of an operation on `key`, or its error.
-    pub(crate) fn answer(&self, outcome: Outcome, key: &Key) -> Result<RegisterAnswer, OpError> {
-        match self {
-            Self::Nodes { front, .. } => RegisterAnswer::of(outcome, key, &front.ring),
-            Self::Etcd(etcd) => etcd.answer(outcome),
-        }
-    }
-
     /// One page of items: a [`kv_api::ScanAnswer`] as JSON.
     pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
         match self {
-            Self::Nodes { front, .. } => scan::scan(front, range, limit).await,
+            Self::Nodes { fronts, .. } => scan::scan(&fronts.current(), range, limit).await,
             Self::Etcd(etcd) => Box::pin(etcd.scan(range, limit)).await,
         }
     }
 
     pub(crate) async fn export(&self, range: ScanRange) -> Result<ExportPage, OpError> {
         match self {
-            Self::Nodes { front, .. } => export::page(front, range).await,
+            Self::Nodes { fronts, .. } => export::page(&fronts.current(), range).await,
             Self::Etcd(etcd) => Box::pin(etcd.export(range)).await,
         }
     }

@@ -4,7 +4,7 @@ use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kv_api::{ExportItem, ExportPage, Item, MAX_SCAN_LIMIT, ScanAnswer, stored_value};
 use register::{Key, State};
 
-use crate::answers::{Found, OpError, RegisterAnswer};
+use crate::answers::{Found, OpError};
 use crate::front::{Front, KeyCommand};
 use crate::scan::{self, ScanRange};
 
@@ -49,7 +49,7 @@ async fn completed(front: &Front, mut item: Item) -> Result<Option<ExportItem>, 
                 fence,
             }));
         }
-        match RegisterAnswer::of(front.run(KeyCommand::get(key.clone())).await, &key, &front.ring)?.for_get() {
+        match front.answer(KeyCommand::get(key.clone())).await?.for_get() {
             Ok(Found { value, version }) => (item.value, item.version) = (stored_value(&value)?, Some(version.into())),
             Err(OpError::NotFound) => return Ok(None),
             Err(error) => return Err(error),

@@ -11,25 +11,28 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::change::Command;
 use register::message::Held;
 use register::proposer::turns::{Change, goes_together};
-use register::proposer::{Consistency, Event, Limits, Members, Operation, Outcome, Retry};
+use register::proposer::{Consistency, Event, Limits, Operation, Outcome, Retry};
 use register::{Key, Reply, Request, RequestId};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
 pub use crate::admission::NotStarted;
 use crate::admission::Slots;
+use crate::answers::{OpError, RegisterAnswer};
 use crate::clocks::Clocks;
-use crate::driver::{Driver, Running};
+pub(crate) use crate::command::retry_of;
+pub use crate::command::{ClientRequest, KeyCommand};
+use crate::driver::{Driver, Finished, Running, Scope, members_of};
 use crate::metrics::{FrontMetrics, OpKind};
-use crate::ring::{Preference, Ring};
+use crate::ring::Ring;
 use crate::transport::{Mailbox, Transport};
 use crate::turns::{Turn, Turns, WaitResult};
 
-/// Everything an operation needs. One per kvfront.
+/// Everything an operation needs. One per ring document: [`Fronts`](crate::fronts::Fronts) has the newest.
 #[derive(Debug)]
 pub struct Front {
     /// Where keys live.
-    pub ring: Ring,
+    pub ring: Arc<Ring>,
     /// The way to the nodes.
     pub transport: Arc<Transport>,
     /// The clock, and what the coordinator remembers.
@@ -38,53 +41,17 @@ pub struct Front {
     pub metrics: Arc<FrontMetrics>,
     limits: Limits,
     read_repair: bool,
-    slots: Slots,
-    serving: AtomicBool,
+    // These three are shared by the fronts of all documents.
+    slots: Arc<Slots>,
+    serving: Arc<AtomicBool>,
     turns: Arc<Turns>,
-}
-
-/// A client's request id for a change, so that a retry does not apply the change twice.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClientRequest {
-    /// Drawn at random by the client for one change of one key, and the same in every attempt. Not 0 ([`RequestId::NOBODY`]).
-    pub id: RequestId,
-    /// In a repetition: when the first attempt was sent at the earliest, in Unix milliseconds, by a clock within `MAX_CLOCK_SKEW_MS`. A
-    /// later time than the true one could let the change be made twice; an earlier one only makes *outcome unknown* likelier. None in
-    /// the first attempt.
-    pub first_attempt_unix_ms: Option<u64>,
-}
-
-/// A command on a key.
-#[derive(Debug, Clone)]
-pub struct KeyCommand {
-    /// The key.
-    pub key: Key,
-    /// What to do with it.
-    pub command: Command,
-    /// How many answers are enough.
-    pub consistency: Consistency,
-    /// The name that its client gave a change: this is one of maybe several attempts that together take effect once.
-    pub request: Option<ClientRequest>,
-}
-
-impl KeyCommand {
-    /// A linearizable read.
-    #[must_use]
-    pub fn get(key: Key) -> Self {
-        Self {
-            key,
-            command: Command::Get,
-            consistency: Consistency::Quorum,
-            request: None,
-        }
-    }
 }
 
 /// What came of starting a command.
 enum Started {
     Running(Box<Running>),
     /// It was refused before anything was sent.
-    Ended(Outcome),
+    Ended(Finished),
     /// Another change has the turn at its key: it has to wait.
     MustWait(KeyCommand),
 }
@@ -99,7 +66,6 @@ impl Front {
     /// Over a started transport. Operations wait until [`Self::is_learnt`].
     #[must_use]
     pub fn new(
-        ring: Ring,
         transport: Arc<Transport>,
         metrics: Arc<FrontMetrics>,
         limits: Limits,
@@ -108,16 +74,44 @@ impl Front {
     ) -> Self {
         let clocks = Arc::clone(transport.clocks());
         Self {
-            ring,
+            ring: Arc::clone(transport.ring()),
             transport,
             clocks,
             metrics,
             limits,
             read_repair,
-            slots: Slots::new(max_concurrent_ops),
-            serving: AtomicBool::new(false),
+            slots: Arc::new(Slots::new(max_concurrent_ops)),
+            serving: Arc::default(),
             turns: Arc::default(),
         }
+    }
+
+    /// The front of the newest ring document.
+    #[must_use]
+    pub fn latest(&self) -> Self {
+        let transport = self.transport.latest();
+        Self {
+            ring: Arc::clone(transport.ring()),
+            transport,
+            clocks: Arc::clone(&self.clocks),
+            metrics: Arc::clone(&self.metrics),
+            limits: self.limits,
+            read_repair: self.read_repair,
+            slots: Arc::clone(&self.slots),
+            serving: Arc::clone(&self.serving),
+            turns: Arc::clone(&self.turns),
+        }
+    }
+
+    /// See [`Transport::is_outdated`].
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        self.transport.is_outdated()
+    }
+
+    /// Waits until [`Self::is_outdated`]. Cancel-safe.
+    pub async fn outdated(&self) {
+        self.transport.newest().superseded(&self.ring).await;
     }
 
     /// True once the clocks of a quorum of every preference list are known. A new ballot is then above all acknowledged ones.
@@ -126,9 +120,8 @@ impl Front {
         if self.serving.load(Ordering::Relaxed) {
             return true;
         }
-        let nodes = self.transport.len();
-        let learnt = (0..nodes).filter(|&n| self.transport.is_learnt(n)).count();
-        let enough = nodes - learnt <= self.ring.may_be_missing();
+        let transport = self.transport.latest();
+        let enough = transport.ring().has_quorums(|node| transport.is_learnt(node));
         if enough {
             self.serving.store(true, Ordering::Relaxed);
         }
@@ -166,6 +159,13 @@ impl Front {
         Ok(room)
     }
 
+    /// [`Self::admit`], unless that might have to wait.
+    pub(crate) fn admit_now(&self, operations: usize) -> Option<Result<OwnedSemaphorePermit, NotStarted>> {
+        self.serving
+            .load(Ordering::Relaxed)
+            .then(|| self.slots.take(operations))
+    }
+
     /// Waits until [`Self::is_learnt`], until shortly before an operation's deadline.
     async fn learn(&self) -> Result<(), NotStarted> {
         let mut news = self.transport.news();
@@ -175,7 +175,8 @@ impl Front {
         if learnt {
             return Ok(());
         }
-        let missing = self.describe_nodes(|node| !self.transport.is_learnt(node));
+        let front = self.latest();
+        let missing = front.describe_nodes(|node| front.ring.is_voter(node) && !front.transport.is_learnt(node));
         Err(NotStarted::Learning(missing))
     }
 
@@ -187,8 +188,22 @@ impl Front {
         self.slots.check(operations)
     }
 
-    /// Runs one command to its end. Changes of one key take [`Turns`].
+    /// Runs one command to its end, under newer documents if the ring changes. Changes of one key take [`Turns`].
     pub async fn run(&self, command: KeyCommand) -> Outcome {
+        self.finish(command, Scope::AnyDocument).await.outcome
+    }
+
+    /// Like [`Self::run`], but only under this document: the outcome is unknown if the ring changes first.
+    pub async fn run_pinned(&self, command: KeyCommand) -> Outcome {
+        self.finish(command, Scope::ThisDocument).await.outcome
+    }
+
+    /// Like [`Self::run`], with an error that names the silent nodes.
+    pub(crate) async fn answer(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
+        answer_of(self.finish(command, Scope::AnyDocument).await)
+    }
+
+    async fn finish(&self, command: KeyCommand, scope: Scope) -> Finished {
         let KeyCommand {
             key,
             command,
@@ -212,7 +227,7 @@ impl Front {
                     let copies = self.ring.preference(&key).quorum();
                     let refused = Outcome::Answered { answer, copies };
                     self.metrics.op_refuted(kind, &refused, asked.elapsed());
-                    return refused;
+                    return self.finished(&key, refused);
                 }
                 None => {
                     let waited_ms = self.limits.deadline_ms;
@@ -221,13 +236,34 @@ impl Front {
                 }
             }
         };
-        self.drive(self.running(key, command, retry, consistency, turn)).await
+        self.drive(self.running(key, command, retry, consistency, turn, scope))
+            .await
     }
 
     /// Runs commands side by side, at most `at_once` at a time: as [`Self::run`] does each, and cheaper. Gives their outcomes in the same
     /// order.
     pub async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Outcome> {
-        let mut outcomes: Vec<Option<Outcome>> = std::iter::repeat_with(|| None).take(commands.len()).collect();
+        let finished = self.finish_all(commands, at_once).await.into_iter();
+        finished
+            .map(|finished| finished.map_or_else(lost, |finished| finished.outcome))
+            .collect()
+    }
+
+    /// Like [`Self::run_all`], with errors that name the silent nodes.
+    pub(crate) async fn answer_all(
+        &self,
+        commands: Vec<KeyCommand>,
+        at_once: usize,
+    ) -> Vec<Result<RegisterAnswer, OpError>> {
+        let finished = self.finish_all(commands, at_once).await.into_iter();
+        let unnamed = || RegisterAnswer::named(lost(), |_| None);
+        finished
+            .map(|finished| finished.map_or_else(unnamed, answer_of))
+            .collect()
+    }
+
+    async fn finish_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Option<Finished>> {
+        let mut outcomes: Vec<Option<Finished>> = std::iter::repeat_with(|| None).take(commands.len()).collect();
         let mut commands = (0..).zip(commands);
         let mut driver = self.driver();
         // Changes of keys at which another change has the turn.
@@ -240,7 +276,7 @@ impl Front {
                     Started::Running(running) => driver.start(number, running),
                     Started::Ended(outcome) => outcomes[number as usize] = Some(outcome),
                     Started::MustWait(command) => {
-                        waiting.push(async move { (number, self.run(command).await) });
+                        waiting.push(async move { (number, self.finish(command, Scope::AnyDocument).await) });
                     }
                 }
             }
@@ -256,13 +292,7 @@ impl Front {
                 else => break,
             }
         }
-        let lost = || Outcome::Unknown {
-            reason: "the operation got lost".to_owned(),
-        };
         outcomes
-            .into_iter()
-            .map(|outcome| outcome.unwrap_or_else(lost))
-            .collect()
     }
 
     /// Starts a command, unless it has to wait for its turn.
@@ -279,7 +309,13 @@ impl Front {
         if self.is_clock_refused(&command.key, command.consistency) {
             return Started::Ended(self.not_started(&command.key, retry, CLOCK_REFUSED.to_owned()));
         }
-        Started::Running(self.running(command.key, command.command, retry, command.consistency, turn))
+        let KeyCommand {
+            key,
+            command,
+            consistency,
+            ..
+        } = command;
+        Started::Running(self.running(key, command, retry, consistency, turn, Scope::AnyDocument))
     }
 
     fn running(
@@ -289,9 +325,12 @@ impl Front {
         retry: Retry,
         consistency: Consistency,
         turn: Option<Turn>,
+        scope: Scope,
     ) -> Box<Running> {
+        // The ring's own keys belong to one document.
+        let scope = if key.is_ring() { Scope::ThisDocument } else { scope };
         let preference = Arc::clone(self.ring.preference(&key));
-        let members = self.members(&preference);
+        let members = members_of(&preference, &self.transport);
         let kind = OpKind::from(&command);
         let mut operation = Operation::new(key, command, retry, consistency, members, self.read_repair);
         if turn.as_ref().is_some_and(Turn::is_among_others) {
@@ -304,6 +343,8 @@ impl Front {
             turn,
             started: Instant::now(),
             trouble: None,
+            scope,
+            moved: None,
         })
     }
 
@@ -311,33 +352,38 @@ impl Front {
     /// deadline would only keep clients from asking another kvfront. The probe notices when a node takes messages again.
     fn is_clock_refused(&self, key: &Key, consistency: Consistency) -> bool {
         let preference = self.ring.preference(key);
-        let needed = match consistency {
-            Consistency::Quorum => preference.quorum(),
-            Consistency::One => 1,
-        };
-        let nodes = preference.nodes.iter();
-        nodes.filter(|&&node| !self.transport.is_skewed(node)).count() < needed
+        let fits = |node: usize| !self.transport.is_skewed(node);
+        match consistency {
+            Consistency::Quorum => !preference.is_quorum(fits),
+            Consistency::One => !preference.voters().iter().copied().any(fits),
+        }
     }
 
-    /// The outcome of an attempt that was refused before anything was sent.
-    fn not_started(&self, key: &Key, retry: Retry, reason: String) -> Outcome {
+    /// An attempt that was refused before anything was sent.
+    fn not_started(&self, key: &Key, retry: Retry, reason: String) -> Finished {
         if retry.may_be_repetition() {
             let reason = format!("an earlier attempt may have taken effect; {reason}");
-            return Outcome::Unknown { reason };
+            return self.finished(key, Outcome::Unknown { reason });
         }
         let preference = self.ring.preference(key);
-        Outcome::Unavailable {
+        let outcome = Outcome::Unavailable {
             answered: 0,
             needed: preference.quorum(),
-            of: preference.nodes.len(),
+            of: preference.lists.voters(),
             silent: Vec::new(),
             reason,
-        }
+        };
+        self.finished(key, outcome)
     }
 
-    /// What the nodes of a key's list hold, by node. Only those for which `is_asked` holds count, and only if they answer in time.
+    fn finished(&self, key: &Key, outcome: Outcome) -> Finished {
+        let preference = Arc::clone(self.ring.preference(key));
+        Finished { outcome, preference }
+    }
+
+    /// What the voters of a key's list hold, by node. Only those for which `is_asked` holds count, and only if they answer in time.
     pub(crate) async fn copies(&self, key: &Key, is_asked: impl Fn(usize) -> bool) -> Vec<(usize, Held)> {
-        let nodes = &self.ring.preference(key).nodes;
+        let nodes = self.ring.preference(key).voters();
         let (mailbox, mut left, mut copies) = (Mailbox::new(), 0_usize, Vec::new());
         for (rank, &node) in nodes.iter().enumerate().filter(|(_, node)| is_asked(**node)) {
             self.transport.send(node, key.clone(), Request::Read, &mailbox, 1, rank);
@@ -362,11 +408,11 @@ impl Front {
         copies
     }
 
-    /// Commits again, by an identity change, whatever a key holds.
+    /// Commits again, by an identity change, whatever a key holds. Only under this document, like [`Self::run_pinned`].
     pub async fn settle(&self, key: &Key) -> Outcome {
         let preference = Arc::clone(self.ring.preference(key));
         let request = RequestId(rand::random::<u64>().max(1));
-        let operation = Operation::settle(key.clone(), request, self.members(&preference));
+        let operation = Operation::settle(key.clone(), request, members_of(&preference, &self.transport));
         self.drive(Box::new(Running {
             kind: OpKind::Settle,
             operation,
@@ -374,20 +420,11 @@ impl Front {
             turn: None,
             started: Instant::now(),
             trouble: None,
+            scope: Scope::ThisDocument,
+            moved: None,
         }))
         .await
-    }
-
-    fn members(&self, preference: &Preference) -> Members {
-        Members {
-            lists: register::Lists::one(preference.homes, preference.nodes.len()),
-            names: preference.names.clone(),
-            suspected: preference
-                .nodes
-                .iter()
-                .map(|&node| self.transport.is_suspected(node))
-                .collect(),
-        }
+        .outcome
     }
 
     fn driver(&self) -> Driver<'_> {
@@ -395,31 +432,24 @@ impl Front {
     }
 
     /// Drives one operation to its end.
-    async fn drive(&self, running: Box<Running>) -> Outcome {
+    async fn drive(&self, running: Box<Running>) -> Finished {
         let mut driver = self.driver();
         driver.start(0, running);
         match driver.next().await.pop() {
-            Some((_, outcome)) => outcome,
-            // Unreachable: every started operation ends.
-            None => Outcome::Unknown {
-                reason: "the operation got lost".to_owned(),
-            },
+            Some((_, finished)) => finished,
+            // No rank is named, so any list will do.
+            None => self.finished(&self.ring.document().successor_key(), lost()),
         }
     }
 }
 
-/// The name of an operation: its client's, or a random one.
-pub(crate) fn retry_of(request: Option<ClientRequest>, clocks: &Clocks) -> Retry {
-    match request {
-        // Zero is not a valid request id, so 1 replaces it (a chance of one in 2^64).
-        None => Retry::Never(RequestId(rand::random::<u64>().max(1))),
-        Some(ClientRequest {
-            id,
-            first_attempt_unix_ms: None,
-        }) => Retry::First(id),
-        Some(ClientRequest {
-            id,
-            first_attempt_unix_ms: Some(first_unix_ms),
-        }) => Retry::repeated(id, first_unix_ms, clocks.max_skew_ms()),
+/// Unreachable: every started operation ends.
+fn lost() -> Outcome {
+    Outcome::Unknown {
+        reason: "the operation got lost".to_owned(),
     }
+}
+
+fn answer_of(Finished { outcome, preference }: Finished) -> Result<RegisterAnswer, OpError> {
+    RegisterAnswer::named(outcome, |rank| preference.names.get(rank).map(ToString::to_string))
 }

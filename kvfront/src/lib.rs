@@ -8,7 +8,8 @@
 //! - `api`: the HTTP routes and their description. [`ops`]: checks calls and turns them into register commands. `scan`, `export` and
 //!   `watch`: the calls on many keys. [`answers`]: turns the register's answer into an answer or error of the API.
 //! - `engine`: our own nodes, as below, or `on_etcd`, where `cells` runs the operations.
-//! - [`front`]: `admission`, and `turns` at a key; `driver`: runs an operation to its end.
+//! - [`fronts`]: the front of the newest ring document. `first_ring`: the document at the start.
+//! - [`front`]: `admission`, and `turns` at a key; `driver`: runs a `command` to its end.
 //! - [`ring`]: key → preference list. [`clocks`]: the hybrid clock.
 //! - [`transport`]: messages to the nodes, batched, each answered exactly once, never sent twice; node health.
 //!
@@ -20,12 +21,15 @@ mod api;
 mod cells;
 pub mod clocks;
 mod cluster_report;
+mod command;
 pub mod config;
 mod driver;
 mod engine;
 mod etcd_config;
 mod export;
+mod first_ring;
 pub mod front;
+pub mod fronts;
 pub mod metrics;
 mod on_etcd;
 pub mod ops;
@@ -66,7 +70,7 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
     let tasks = Tasks::new(shutdown.child());
     let tracer = config.traces.start(Config::NAME, &metrics, &tasks)?;
     let ops = Arc::new(Ops {
-        engine: Engine::start(&config, access.credentials(), &metrics, &tasks)?,
+        engine: Engine::start(&config, access.credentials(), &metrics, &tasks).await?,
         default_consistency: config.default_consistency.into(),
         max_value_bytes: config.max_value_bytes,
     });

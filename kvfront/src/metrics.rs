@@ -16,6 +16,9 @@ const ENVELOPE_BOUNDS: [f64; 13] = [
     1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 2048.0, 4096.0,
 ];
 
+/// The values of the label `call`.
+const NODE_CALLS: [&str; 5] = ["exchange", "page", "scan", "node", "hashes"];
+
 /// The kinds of register operations, as metrics tell them apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OpKind {
@@ -270,6 +273,11 @@ impl FrontMetrics {
         self.ops_running.inc();
     }
 
+    /// An operation was dropped before its end, with the background job that it belonged to.
+    pub(crate) fn op_dropped(&self) {
+        self.ops_running.dec();
+    }
+
     /// Counts a waiting change that was refused based on the state that another change found.
     pub(crate) fn op_refuted(&self, kind: OpKind, outcome: &Outcome, took: Duration) {
         self.op_started();
@@ -315,6 +323,19 @@ impl FrontMetrics {
                 call,
             })
             .inc();
+    }
+
+    /// Drops the series of a node that has left the ring.
+    pub(crate) fn forget_node(&self, node: &str) {
+        let labels = NodeLabels { node: node.to_owned() };
+        for gauges in [&self.node_suspected, &self.node_voting, &self.hints_waiting] {
+            gauges.remove(&labels);
+        }
+        self.clock_refusals.remove(&labels);
+        for call in NODE_CALLS {
+            let node = node.to_owned();
+            self.node_errors.remove(&NodeErrorLabels { node, call });
+        }
     }
 
     pub(crate) fn suspected(&self, node: &str, suspected: bool) {

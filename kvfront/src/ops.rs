@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kv_api::{CasAnswer, CasRequest, DeleteQuery, LockAnswer, Operation, PutAnswer, PutBody, RequestName, Version};
 use register::change::{Command, ExactJson, Expect, Precondition};
-use register::proposer::{Consistency, Outcome};
+use register::proposer::Consistency;
 use register::{Ballot, Key};
 
 use crate::answers::{Found, OpAnswer, OpError, RegisterAnswer};
@@ -49,7 +49,7 @@ impl Ops {
     /// [`OpError::NotFound`] and the failures of any operation.
     pub async fn get(&self, key: &str, consistency: Option<Consistency>) -> Result<Found, OpError> {
         let get = command(data_key(key)?, Command::Get, self.consistency(consistency), None);
-        self.run(get).await?.for_get()
+        self.engine.run(get).await?.for_get()
     }
 
     /// Writes a value; with a precondition, only while that holds.
@@ -77,7 +77,11 @@ impl Ops {
                 linearizable(key, put, attempt)
             }
         };
-        self.run(put).await?.if_precondition_held()?.for_put(self.engine.rf())
+        self.engine
+            .run(put)
+            .await?
+            .if_precondition_held()?
+            .for_put(self.engine.rf())
     }
 
     /// Changes a value only from an expected one.
@@ -87,7 +91,7 @@ impl Ops {
     pub async fn cas(&self, body: &CasRequest, attempt: Option<Attempt>) -> Result<CasAnswer, OpError> {
         let key = data_key(&body.key)?;
         let cas = self.cas_command(body)?;
-        self.run(linearizable(key, cas, attempt)).await?.for_cas()
+        self.engine.run(linearizable(key, cas, attempt)).await?.for_cas()
     }
 
     /// Deletes a key; with a version or a precondition, only while that holds.
@@ -104,7 +108,7 @@ impl Ops {
         let key = data_key(key)?;
         let Some(precondition) = precondition else {
             let delete = delete_command(query)?;
-            return self.run(linearizable(key, delete, attempt)).await?.for_delete();
+            return self.engine.run(linearizable(key, delete, attempt)).await?.for_delete();
         };
         if query.version.is_some() {
             return Err(OpError::Invalid(kv_http::VERSION_AND_PRECONDITION.to_owned()));
@@ -115,7 +119,7 @@ impl Ops {
             ttl_ms: None,
             fence: query.fence,
         };
-        let answer = self.run(linearizable(key, delete, attempt)).await?;
+        let answer = self.engine.run(linearizable(key, delete, attempt)).await?;
         answer.if_precondition_held()?.for_delete()
     }
 
@@ -132,7 +136,7 @@ impl Ops {
     ) -> Result<LockAnswer, OpError> {
         let key = lock_key(name)?;
         let acquire = acquire_command(ttl_sec, owner, attempt)?;
-        self.run(linearizable(key, acquire, attempt)).await?.for_lock()
+        self.engine.run(linearizable(key, acquire, attempt)).await?.for_lock()
     }
 
     /// Frees a lock: only that of `token`, or, without token, only one taken without owner. True when it is free for the caller's sake.
@@ -142,7 +146,10 @@ impl Ops {
     pub async fn release(&self, name: &str, token: Option<&str>, attempt: Option<Attempt>) -> Result<bool, OpError> {
         let key = lock_key(name)?;
         let release = release_command(token)?;
-        self.run(linearizable(key, release, attempt)).await?.for_release()
+        self.engine
+            .run(linearizable(key, release, attempt))
+            .await?
+            .for_release()
     }
 
     /// The command of an operation of a batch, checked like that of its own call.
@@ -166,11 +173,8 @@ impl Ops {
     }
 
     /// The answer to an operation of a batch, as its own call would give it.
-    ///
-    /// # Errors
-    /// Those of its own call.
-    pub fn answer_in_batch(&self, op: &Operation, key: &Key, outcome: Outcome) -> Result<OpAnswer, OpError> {
-        self.engine.answer(outcome, key)?.for_op(op, self.engine.rf())
+    pub(crate) fn answer_in_batch(&self, op: &Operation, answer: RegisterAnswer) -> Result<OpAnswer, OpError> {
+        answer.for_op(op, self.engine.rf())
     }
 
     /// Runs one operation of a batch by itself.
@@ -179,9 +183,7 @@ impl Ops {
     /// Those of its own call.
     pub async fn run_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<OpAnswer, OpError> {
         let command = self.command_in_batch(op, attempt)?;
-        let key = command.key.clone();
-        let outcome = self.engine.run(command).await?;
-        self.answer_in_batch(op, &key, outcome)
+        self.answer_in_batch(op, self.engine.run(command).await?)
     }
 
     /// Extends a lock that `token` still holds.
@@ -202,7 +204,7 @@ impl Ops {
             token: token.into(),
             ttl_ms,
         };
-        self.run(linearizable(key, renew, attempt)).await?.for_lock()
+        self.engine.run(linearizable(key, renew, attempt)).await?.for_lock()
     }
 
     /// Reads the headers of a named change, or the field of a named operation.
@@ -223,12 +225,6 @@ impl Ops {
             )));
         }
         Ok(Attempt { name, is_first })
-    }
-
-    async fn run(&self, command: KeyCommand) -> Result<RegisterAnswer, OpError> {
-        let key = command.key.clone();
-        let outcome = self.engine.run(command).await?;
-        self.engine.answer(outcome, &key)
     }
 
     fn put_command(&self, body: &PutBody) -> Result<Command, OpError> {

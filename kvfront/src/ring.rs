@@ -1,46 +1,78 @@
-//! Where a key lives: key → partition → preference list of distinct nodes, homes first.
+//! Where a key lives under one ring document: key → partition → preference list of distinct nodes, homes first.
 //!
-//! What it promises: the same set of node names and the same RF give the same lists in every kvfront and every version, whatever the
-//! order of `BACKENDS` (otherwise two coordinators would write one key to different homes). Every list names each node at most once.
+//! What it promises: the same seats and the same RF give the same lists in every kvfront and every version, whatever the order of
+//! `BACKENDS` (otherwise two coordinators would write one key to different homes). Every list names each node at most once.
 //!
-//! No unspecified hash is used: positions on the ring come from [`stable_hash`], which `register` defines and golden tests pin. `hashring`
-//! holds the circle and is only used to fill the table. Its `get_with_replicas` returns *virtual* nodes and copies the whole ring on each
-//! call. So we walk its result until we have enough distinct nodes, and later look-ups use only the table.
+//! - `backend`: a node's name and address. `circle`: the lists of one layout.
+//! - `newest`: the newest document that this kvfront knows. `overrides`: the URLs that `BACKENDS` gives instead of the document's.
+//!   `seeds`: which cluster the nodes of `BACKENDS` belong to.
 
 mod backend;
+mod circle;
+mod newest;
+mod overrides;
+pub(crate) mod seeds;
+#[cfg(test)]
+mod tests;
 
 use std::fmt::Write as _;
-use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use hashring::HashRing;
-use register::hashing::{PARTITION_BITS, partition_of};
+use register::hashing::partition_of;
+use register::lists::List;
+use register::ring::{Adoption, Document, Layout, Member, Stage};
 use register::scan::Partitions;
-use register::{Epoch, Key};
+use register::{Epoch, Key, Lists};
 
 pub use register::hashing::{PARTITIONS, stable_hash};
 
 pub use self::backend::{Backend, NODES_MAX, RingError};
+use self::circle::Circle;
+pub use self::circle::VNODES_PER_NODE;
+pub use self::newest::NewestRing;
 
-/// Virtual nodes per node: the shares of the nodes then differ by about a tenth.
-pub const VNODES_PER_NODE: usize = 128;
-
-/// The preference list of a partition.
+/// The preference list of a partition. While the ring changes, it has the nodes of both lists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preference {
-    /// Node numbers (indices into [`Ring::backends`]), homes first, then spares. A place in this list is a *rank*.
+    /// Node numbers (indices into [`Ring::backends`]): homes, then spares, then nodes that do not vote yet. A place in this list is a
+    /// *rank*.
     pub nodes: Vec<usize>,
     /// The nodes' names in the same order.
     pub names: Vec<Arc<str>>,
-    /// How many of them are homes.
-    pub homes: usize,
+    /// What the ranks are, and which of them are a quorum.
+    pub lists: Lists,
 }
 
 impl Preference {
-    /// A majority of the list: for RF = 2, two of three.
+    fn new((lists, nodes): (Lists, Vec<usize>), backends: &[Backend]) -> Arc<Self> {
+        let names = nodes.iter().map(|&node| Arc::clone(&backends[node].name)).collect();
+        Arc::new(Self { nodes, names, lists })
+    }
+
+    /// How many of the nodes are homes.
+    #[must_use]
+    pub fn homes(&self) -> usize {
+        self.lists.homes()
+    }
+
+    /// The nodes that vote: homes and spares.
+    #[must_use]
+    pub fn voters(&self) -> &[usize] {
+        &self.nodes[..self.lists.voters()]
+    }
+
+    /// The size of the smallest quorum: for RF = 2, two of three. While two lists vote, only [`Self::is_quorum`] tells whether so many
+    /// nodes are one.
     #[must_use]
     pub fn quorum(&self) -> usize {
-        quorum_of(self.nodes.len())
+        self.lists.fewest_for_quorum()
+    }
+
+    /// Whether the nodes for which `counts` holds include a majority of each list that votes.
+    #[must_use]
+    pub fn is_quorum(&self, counts: impl Fn(usize) -> bool) -> bool {
+        let ranks = 0..self.lists.voters();
+        self.lists.is_quorum(ranks.filter(|&rank| counts(self.nodes[rank])))
     }
 
     /// The rank of a node in this list.
@@ -56,67 +88,84 @@ pub fn quorum_of(members: usize) -> usize {
     members / 2 + 1
 }
 
-/// The table partition → preference list.
+/// The table partition → preference list of one document.
 #[derive(Debug)]
 pub struct Ring {
+    document: Document,
     backends: Vec<Backend>,
-    epoch: Epoch,
-    rf: usize,
-    list_len: usize,
+    settled: Circle,
+    next: Option<Circle>,
     table: Vec<Arc<Preference>>,
+    /// The list of the ring's own keys.
+    own: Arc<Preference>,
 }
 
 impl Ring {
-    /// Fills the table. `backends` as [`Backend::parse_list`] gives them.
+    /// The ring of document 1. `backends` as [`Backend::parse_list`] gives them.
+    ///
+    /// # Errors
+    /// There are no nodes, or `rf` does not fit them.
     pub fn new(mut backends: Vec<Backend>, rf: usize) -> Result<Self, RingError> {
         backends.sort();
-        let nodes = backends.len();
-        if nodes == 0 {
-            return Err(RingError::NoBackends);
+        let member = |backend: &Backend| Member {
+            name: Arc::clone(&backend.name),
+            url: Arc::clone(&backend.url),
+            seat: Arc::clone(&backend.name),
+        };
+        let nodes = backends.iter().map(member).collect();
+        Self::of(Document::first(Layout { nodes, rf }, epoch_of(&backends, rf)), &[])
+    }
+
+    /// The ring of a document. A node that is named in `overrides` is reached at the URL given there.
+    ///
+    /// # Errors
+    /// A ring of the document has no nodes, or an `rf` that does not fit them.
+    pub fn of(document: Document, overrides: &[Backend]) -> Result<Self, RingError> {
+        for layout in [&document.ring].into_iter().chain(document.next_ring()) {
+            match (layout.nodes.len(), layout.rf) {
+                (0, _) => return Err(RingError::NoBackends),
+                (nodes, rf) if rf == 0 || rf > nodes => return Err(RingError::BadRf { rf, nodes }),
+                _ => {}
+            }
         }
-        if rf == 0 || rf > nodes {
-            return Err(RingError::BadRf { rf, nodes });
-        }
-        let list_len = (2 * rf - 1).min(nodes);
-        let mut circle = HashRing::with_hasher(PointHasher::default());
-        circle.batch_add(
-            backends
-                .iter()
-                .enumerate()
-                .flat_map(|(node, backend)| {
-                    (0..VNODES_PER_NODE).map(move |i| VNode {
-                        point: stable_hash(format!("{}#{i}", backend.name).as_bytes()),
-                        node,
-                    })
-                })
-                .collect(),
-        );
-        let mut table: Vec<Arc<Preference>> = Vec::with_capacity(PARTITIONS);
-        let mut last_owner: Option<VNode> = None;
-        for partition in 0..PARTITIONS as u64 {
-            let start = Point(partition << (u64::BITS - PARTITION_BITS));
-            let owner = circle.get(&start).copied().expect("the ring holds at least one node");
-            // The walk from one virtual node is the same for every partition that begins at it.
-            let list = match (last_owner, table.last()) {
-                (Some(last), Some(list)) if last == owner => Arc::clone(list),
-                _ => Arc::new(walk(&circle, start, &backends, rf, list_len)),
-            };
-            last_owner = Some(owner);
-            table.push(list);
-        }
+        let backend = |member: &Member| {
+            let own = overrides.iter().find(|backend| backend.name == member.name);
+            own.cloned().unwrap_or_else(|| Backend::of(member))
+        };
+        let backends: Vec<Backend> = document.members().into_iter().map(backend).collect();
+        let settled = Circle::of(&document.ring, &backends);
+        let next = document.next_ring().map(|next| Circle::of(next, &backends));
+        let deciders = (0..backends.len()).filter(|&node| settled.has(node)).collect();
         Ok(Self {
-            epoch: epoch_of(&backends, rf),
+            table: table_of(&settled, next.as_ref(), document.stage(), &backends),
+            own: Preference::new((document.own_lists(), deciders), &backends),
+            document,
             backends,
-            rf,
-            list_len,
-            table,
+            settled,
+            next,
         })
     }
 
-    /// Where a key lives.
+    /// The document that this is the ring of.
+    #[must_use]
+    pub fn document(&self) -> &Document {
+        &self.document
+    }
+
+    /// The document's phase.
+    #[must_use]
+    pub fn stage(&self) -> Stage {
+        self.document.stage()
+    }
+
+    /// Where a key lives. The ring's own keys live on all nodes of the settled ring.
     #[must_use]
     pub fn preference(&self, key: &Key) -> &Arc<Preference> {
-        &self.table[partition_of(key)]
+        if key.is_ring() {
+            &self.own
+        } else {
+            &self.table[partition_of(key)]
+        }
     }
 
     /// Where the keys of a partition live; `None` for a number that is not below [`PARTITIONS`].
@@ -125,107 +174,157 @@ impl Ring {
         self.table.get(partition)
     }
 
+    /// The list of a partition in the settled ring alone. `partition` is below [`PARTITIONS`].
+    #[must_use]
+    pub fn settled_list(&self, partition: usize) -> List<'_, usize> {
+        self.settled.list(partition)
+    }
+
+    /// The same in the next ring; `None` unless a change is under way.
+    #[must_use]
+    pub fn next_list(&self, partition: usize) -> Option<List<'_, usize>> {
+        self.next.as_ref().map(|next| next.list(partition))
+    }
+
     /// The ring as runs of partitions with the same list: where each begins, in order. The first begins at 0.
     #[must_use]
     pub fn ranges(&self) -> Vec<(usize, &Preference)> {
         let mut ranges: Vec<(usize, &Preference)> = Vec::new();
         for (partition, list) in self.table.iter().enumerate() {
-            if ranges.last().is_none_or(|(_, last)| last.nodes != list.nodes) {
+            if ranges.last().is_none_or(|(_, last)| **last != **list) {
                 ranges.push((partition, list));
             }
         }
         ranges
     }
 
-    /// The nodes, sorted by name. A node's number is its place here.
+    /// The nodes of both rings, sorted by name. A node's number is its place here, and holds only under this document.
     #[must_use]
     pub fn backends(&self) -> &[Backend] {
         &self.backends
     }
 
-    /// Identifies this ring. The epoch changes with the node names, the RF and the partitioning, but not with the nodes' URLs.
+    /// The number of the node of this name.
+    #[must_use]
+    pub fn node_named(&self, name: &str) -> Option<usize> {
+        self.backends.binary_search_by(|backend| (*backend.name).cmp(name)).ok()
+    }
+
+    /// Whether the settled ring has this node.
+    #[must_use]
+    pub fn is_in_settled(&self, node: usize) -> bool {
+        self.settled.has(node)
+    }
+
+    /// Whether a change is under way whose ring has this node.
+    #[must_use]
+    pub fn is_in_next(&self, node: usize) -> bool {
+        self.next.as_ref().is_some_and(|next| next.has(node))
+    }
+
+    /// Whether this node counts for quorums. A newcomer does not while the ring is copying.
+    #[must_use]
+    pub fn is_voter(&self, node: usize) -> bool {
+        self.voting().any(|circle| circle.has(node))
+    }
+
+    /// Whether the nodes for which `is_there` holds are a quorum of every list, wherever the lists' nodes are.
+    #[must_use]
+    pub fn has_quorums(&self, is_there: impl Fn(usize) -> bool) -> bool {
+        self.voting().all(|circle| circle.has_quorums(&is_there))
+    }
+
+    fn voting(&self) -> impl Iterator<Item = &Circle> {
+        let next = self.next.as_ref().filter(|_| self.stage() == Stage::Joint);
+        [&self.settled].into_iter().chain(next)
+    }
+
+    /// The document as it is told to the node of this name, member or not. `None` for document 1, which is never told.
+    #[must_use]
+    pub fn adoption_for(&self, name: &str) -> Option<Adoption> {
+        if self.document.number == 1 {
+            return None;
+        }
+        let mut keeps = Partitions::default();
+        if let Some(node) = self.node_named(name) {
+            let kept = (0..PARTITIONS).filter(|&partition| self.settled.list(partition).nodes.contains(&node));
+            kept.for_each(|partition| keeps.insert(partition));
+        }
+        Some(Adoption {
+            document: self.document.clone(),
+            name: name.into(),
+            keeps,
+        })
+    }
+
+    /// Identifies the document. That of document 1 changes with the node names, the RF and the partitioning, but not with the URLs.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
-        self.epoch
+        self.document.epoch
     }
 
-    /// Copies of a key at rest.
+    /// Copies of a key at rest in the settled ring.
     #[must_use]
     pub fn rf(&self) -> usize {
-        self.rf
+        self.document.ring.rf
     }
 
-    /// Nodes of a preference list: 2·RF − 1, or all there are.
+    /// Nodes of a preference list of the settled ring: 2·RF − 1, or all there are.
     #[must_use]
     pub fn list_len(&self) -> usize {
-        self.list_len
+        self.document.ring.list_len()
     }
 
-    /// A majority of a preference list.
+    /// A majority of a preference list of the settled ring.
     #[must_use]
     pub fn quorum(&self) -> usize {
-        quorum_of(self.list_len)
+        quorum_of(self.list_len())
     }
 
-    /// How many nodes may be missing so that each preference list still has a quorum of the others, wherever its nodes are.
+    /// How many nodes of the settled ring may be missing so that each of its lists still has a quorum, wherever its nodes are.
     #[must_use]
     pub fn may_be_missing(&self) -> usize {
-        self.list_len - self.quorum()
+        self.document.ring.may_be_missing()
     }
 
-    /// For each node, the partitions in whose lists it is the first available node. Every partition has such a node as long as at most
-    /// [`Self::may_be_missing`] nodes are missing.
+    /// For each node, the partitions in whose lists it is the first available voter. Every partition has such a node as long as
+    /// [`Self::has_quorums`] holds.
     #[must_use]
     pub fn first_of(&self, is_there: impl Fn(usize) -> bool) -> Vec<Partitions> {
         let mut firsts = vec![Partitions::default(); self.backends.len()];
         for (partition, list) in self.table.iter().enumerate() {
-            if let Some(&first) = list.nodes.iter().find(|&&node| is_there(node)) {
+            if let Some(&first) = list.voters().iter().find(|&&node| is_there(node)) {
                 firsts[first].insert(partition);
             }
         }
         firsts
     }
 
-    /// For each node, the number of partitions that it is a home of.
+    /// For each node, the number of partitions that it is a home of in the settled ring.
     #[must_use]
     pub fn home_partitions(&self) -> Vec<usize> {
-        let mut counts = vec![0; self.backends.len()];
-        for list in &self.table {
-            for &node in &list.nodes[..list.homes] {
-                counts[node] += 1;
-            }
-        }
-        counts
+        self.settled.home_partitions(self.backends.len())
+    }
+
+    /// The same in the next ring; `None` unless a change is under way.
+    #[must_use]
+    pub fn next_home_partitions(&self) -> Option<Vec<usize>> {
+        self.next.as_ref().map(|next| next.home_partitions(self.backends.len()))
     }
 }
 
-/// The first `list_len` distinct nodes met clockwise from `start`.
-fn walk(
-    circle: &HashRing<VNode, PointHasher>,
-    start: Point,
-    backends: &[Backend],
-    rf: usize,
-    list_len: usize,
-) -> Preference {
-    // `get_with_replicas(_, n)` returns n + 1 virtual nodes. Asking for all of them reaches every node.
-    let vnodes = circle
-        .get_with_replicas(&start, circle.len() - 1)
-        .expect("the ring holds at least one node");
-    let mut nodes = Vec::with_capacity(list_len);
-    for vnode in vnodes {
-        if nodes.len() == list_len {
-            break;
-        }
-        if !nodes.contains(&vnode.node) {
-            nodes.push(vnode.node);
-        }
+fn table_of(settled: &Circle, next: Option<&Circle>, stage: Stage, backends: &[Backend]) -> Vec<Arc<Preference>> {
+    let lists_of = |partition| (settled.list(partition), next.map(|next| next.list(partition)));
+    let mut table: Vec<Arc<Preference>> = Vec::with_capacity(PARTITIONS);
+    for partition in 0..PARTITIONS {
+        table.push(match (table.last(), lists_of(partition)) {
+            (Some(last), lists) if lists == lists_of(partition - 1) => Arc::clone(last),
+            (_, (old, None)) => Preference::new((Lists::one(old.homes, old.nodes.len()), old.nodes.to_vec()), backends),
+            (_, (old, Some(new))) if stage == Stage::Joint => Preference::new(Lists::joint(old, new), backends),
+            (_, (old, Some(new))) => Preference::new(Lists::copying(old, new), backends),
+        });
     }
-    let names = nodes.iter().map(|&node| Arc::clone(&backends[node].name)).collect();
-    Preference {
-        nodes,
-        names,
-        homes: rf,
-    }
+    table
 }
 
 /// Coordinators and nodes of all versions must agree on the epoch, so neither this text nor its hash may change.
@@ -236,204 +335,4 @@ fn epoch_of(backends: &[Backend], rf: usize) -> Epoch {
         let _ = write!(text, "\n{}", backend.name);
     }
     Epoch(stable_hash(text.as_bytes()))
-}
-
-/// A virtual node: its place on the circle is computed by us, `hashring` only sorts by it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct VNode {
-    point: u64,
-    node: usize,
-}
-
-impl Hash for VNode {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.point);
-    }
-}
-
-/// A place on the circle to look up.
-#[derive(Debug, Clone, Copy)]
-struct Point(u64);
-
-impl Hash for Point {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.0);
-    }
-}
-
-/// Hands a position through unchanged, so that no library's hash decides where data lives.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-struct PointHasher(u64);
-
-impl Hasher for PointHasher {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        self.0 = stable_hash(bytes);
-    }
-
-    fn write_u64(&mut self, point: u64) {
-        self.0 = point;
-    }
-}
-
-impl BuildHasher for PointHasher {
-    type Hasher = Self;
-
-    fn build_hasher(&self) -> Self {
-        Self(0)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::HashSet;
-
-    use proptest::prelude::{Just, ProptestConfig, Strategy, prop_assert, prop_assert_eq, proptest};
-
-    use register::Key;
-    use register::hashing::partition_of;
-
-    use super::{Backend, PARTITIONS, Ring, RingError, stable_hash};
-
-    fn ring(list: &str, rf: usize) -> Ring {
-        Ring::new(Backend::parse_list(list).unwrap(), rf).unwrap()
-    }
-
-    const THREE: &str = "http://kvstore_a:9000,http://kvstore_b:9000,http://kvstore_c:9000";
-
-    // The golden values of both tests come from a program of its own, in another language, written from the description above.
-    #[test]
-    fn the_hash_is_pinned() {
-        assert_eq!(stable_hash(b""), 0xefd0_1f60_ba99_2926);
-        assert_eq!(stable_hash(b"dzones:config"), 0xaf01_984f_4dbf_ed28);
-        assert_eq!(partition_of(&Key::data("zones:config")), 2_800);
-        assert_eq!(partition_of(&Key::data("ü/:")), 3_116);
-    }
-
-    #[test]
-    fn the_lists_of_the_demo_are_pinned() {
-        let ring = ring(THREE, 2);
-        let lists: Vec<Vec<usize>> = (0..8)
-            .map(|i| ring.preference(&Key::data(&format!("delivery:{i}"))).nodes.clone())
-            .collect();
-        let (abc, bca, cab) = ([0, 1, 2], [1, 2, 0], [2, 0, 1]);
-        let (acb, bac, cba) = ([0, 2, 1], [1, 0, 2], [2, 1, 0]);
-        assert_eq!(lists, [bac, bca, abc, cab, abc, acb, bac, cba]);
-    }
-
-    #[test]
-    fn names_place_keys_and_urls_do_not() {
-        let (plain, elsewhere) = (
-            ring("a=http://x:1,b=http://x:2,c=http://x:3", 2),
-            "c=http://z:9,b=http://y:2,a=http://x:3",
-        );
-        let moved = ring(elsewhere, 2);
-        for i in 0..50 {
-            let key = Key::data(&format!("delivery:{i}"));
-            assert_eq!(plain.preference(&key), moved.preference(&key));
-        }
-        assert_eq!(plain.epoch(), moved.epoch());
-        assert_eq!(&*moved.backends()[0].url, "http://x:3");
-    }
-
-    #[test]
-    fn another_ring_has_another_epoch() {
-        let epochs: Vec<_> = [
-            (THREE, 2),
-            (THREE, 1),
-            (
-                "a=http://kvstore_a:9000,b=http://kvstore_b:9000,c=http://kvstore_c:9000",
-                2,
-            ),
-            ("http://kvstore_a:9000,http://kvstore_b:9000", 2),
-        ]
-        .map(|(list, rf)| ring(list, rf).epoch())
-        .to_vec();
-        assert_eq!(epochs.iter().collect::<HashSet<_>>().len(), epochs.len());
-        assert_eq!(epochs[0].0, 0x545f_8d31_97a8_318c, "computed by a program of its own");
-    }
-
-    #[test]
-    fn ranges_tell_every_partitions_list() {
-        let ring = ring(THREE, 2);
-        let ranges = ring.ranges();
-        assert_eq!(ranges[0].0, 0);
-        assert!(ranges.len() > 3 && ranges.len() <= 3 * super::VNODES_PER_NODE);
-        let ends = ranges.iter().skip(1).map(|(from, _)| *from).chain([PARTITIONS]);
-        for ((from, list), end) in ranges.iter().zip(ends) {
-            for partition in *from..end {
-                assert_eq!(ring.preference_of_partition(partition).unwrap().nodes, list.nodes);
-            }
-        }
-        assert!(
-            ranges.windows(2).all(|pair| pair[0].1.nodes != pair[1].1.nodes),
-            "runs are as long as can be"
-        );
-    }
-
-    #[test]
-    fn rf_has_to_fit() {
-        let one = Backend::parse_list("http://a:1").unwrap();
-        assert_eq!(
-            Ring::new(one.clone(), 2).unwrap_err(),
-            RingError::BadRf { rf: 2, nodes: 1 }
-        );
-        assert_eq!(Ring::new(one, 0).unwrap_err(), RingError::BadRf { rf: 0, nodes: 1 });
-    }
-
-    #[test]
-    fn shares_are_balanced() {
-        for nodes in [3, 5, 8] {
-            let list = (0..nodes)
-                .map(|i| format!("http://node{i}:9000"))
-                .collect::<Vec<_>>()
-                .join(",");
-            let ring = ring(&list, 2);
-            let fair = PARTITIONS * 2 / nodes;
-            for share in ring.home_partitions() {
-                assert!(
-                    share > fair * 7 / 10 && share < fair * 13 / 10,
-                    "{share} of a fair {fair} with {nodes} nodes"
-                );
-            }
-        }
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(32))]
-
-        #[test]
-        fn lists_are_distinct_and_do_not_depend_on_the_order(
-            (list, shuffled, rf) in (1usize..7).prop_flat_map(|n| {
-                let list: Vec<String> = (0..n).map(|i| format!("http://node{i}:{}", 9000 + i)).collect();
-                (Just(list.clone()), Just(list).prop_shuffle(), 1..=n)
-            }),
-            keys in proptest::collection::vec(".{0,40}", 1..50),
-        ) {
-            let (a, b) = (ring(&list.join(","), rf), ring(&shuffled.join(","), rf));
-            for key in keys {
-                let key = Key::data(&key);
-                let preference = a.preference(&key);
-                prop_assert_eq!(preference, b.preference(&key));
-                prop_assert_eq!(preference.nodes.len(), (2 * rf - 1).min(list.len()));
-                prop_assert_eq!(preference.nodes.iter().collect::<HashSet<_>>().len(), preference.nodes.len());
-                prop_assert!(preference.homes == rf && preference.homes <= preference.nodes.len());
-            }
-        }
-
-        #[test]
-        fn a_new_node_takes_keys_only_for_itself(n in 2usize..6, keys in proptest::collection::vec(".{0,40}", 1..50)) {
-            let list = |n: usize| (0..n).map(|i| format!("http://node{i}:9000")).collect::<Vec<_>>().join(",");
-            let (before, after) = (ring(&list(n), 1), ring(&list(n + 1), 1));
-            for key in keys {
-                let key = Key::data(&key);
-                let (old, new) = (&before.preference(&key).names, &after.preference(&key).names);
-                let newcomer = format!("http://node{n}:9000");
-                prop_assert!(old == new || *new[0] == newcomer);
-            }
-        }
-    }
 }

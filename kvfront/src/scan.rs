@@ -159,7 +159,7 @@ fn judge<'a>(
     let of_list = copies.iter().filter(|(node, _)| preference.rank_of(*node).is_some());
     if of_list.clone().all(|(_, record)| record.digest == 0) {
         // Every quorum includes a home. So the key is absent if all homes answered and none has it.
-        let homes = &preference.nodes[..preference.homes];
+        let homes = &preference.nodes[..preference.homes()];
         return if homes.iter().all(|&home| answered(home)) {
             Verdict::Absent
         } else {
@@ -195,13 +195,13 @@ async fn read_all(front: &Front, judged: &[(&str, Verdict<'_>)]) -> Vec<Result<O
         front.metrics.scan_doubt();
         KeyCommand::get(key.clone())
     };
-    let outcomes = front.run_all(keys.iter().map(get).collect(), PARALLEL_READS).await;
-    let read = |(key, outcome)| match RegisterAnswer::of(outcome, key, &front.ring)?.for_get() {
+    let outcomes = front.answer_all(keys.iter().map(get).collect(), PARALLEL_READS).await;
+    let read = |answer: Result<RegisterAnswer, OpError>| match answer?.for_get() {
         Ok(found) => Ok(Some(found)),
         Err(OpError::NotFound) => Ok(None),
         Err(error) => Err(error),
     };
-    keys.iter().zip(outcomes).map(read).collect()
+    outcomes.into_iter().map(read).collect()
 }
 
 /// The records of each page, by node; none for missing nodes.
@@ -484,7 +484,7 @@ mod tests {
         Preference {
             nodes: vec![2, 0, 1],
             names: ["c", "a", "b"].map(Arc::from).to_vec(),
-            homes: 2,
+            lists: register::Lists::one(2, 3),
         }
     }
 

@@ -54,9 +54,10 @@ pub(super) async fn health(State(api): State<Api>) -> Json<Health> {
 
 pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
     let (front, upkeep) = match &api.ops.engine {
-        Engine::Nodes { front, upkeep, .. } => (front, upkeep),
+        Engine::Nodes { fronts, upkeep, .. } => (fronts.current(), upkeep),
         Engine::Etcd(etcd) => return Json(etcd.report()),
     };
+    let upkeep = upkeep.of(&front);
     let (ring, home_partitions) = (&front.ring, front.ring.home_partitions());
     let (members, hints) = (upkeep.members.snapshot(), upkeep.hints.snapshot());
     let refills = upkeep.refills.snapshot();

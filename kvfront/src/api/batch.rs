@@ -104,7 +104,7 @@ async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>) -> Vec<OpRe
         let (op, attempt) = &ops[index];
         match all.command_in_batch(op, *attempt) {
             Ok(command) => {
-                places.push((index, command.key.clone()));
+                places.push(index);
                 commands.push(command);
             }
             Err(error) => results[index] = Some(Err(error)),
@@ -123,8 +123,8 @@ async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>) -> Vec<OpRe
         .buffer_unordered(BATCH_PARALLEL_KEYS)
         .collect::<Vec<_>>();
     let (outcomes, several) = tokio::join!(single, several);
-    for ((index, key), outcome) in places.into_iter().zip(outcomes) {
-        results[index] = Some(outcome.and_then(|outcome| all.answer_in_batch(&ops[index].0, &key, outcome)));
+    for (index, outcome) in places.into_iter().zip(outcomes) {
+        results[index] = Some(outcome.and_then(|outcome| all.answer_in_batch(&ops[index].0, outcome)));
     }
     for (index, result) in several.into_iter().flatten() {
         results[index] = Some(result);

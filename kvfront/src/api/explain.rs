@@ -102,12 +102,12 @@ pub(super) async fn explain(
 ) -> Result<Json<Explained>, ApiError> {
     rights::check(&principal, &name, Action::Read)?;
     kv_api::check_key(&name).map_err(|e| rule_error(&e))?;
-    let front = api.front()?;
+    let front = &api.front()?;
     let _permit = front.admit(1).await.map_err(|e| not_started(&e))?;
     let key = Key::data(&name);
     let preference = front.ring.preference(&key);
     let asked = preference.nodes.iter().enumerate().map(|(rank, &node)| {
-        let role = if rank < preference.homes {
+        let role = if rank < preference.homes() {
             Role::Home
         } else {
             Role::Spare
@@ -128,7 +128,7 @@ pub(super) async fn explain(
     Ok(Json(Explained {
         partition: partition_of(&key),
         epoch: format!("{:016x}", front.ring.epoch().0),
-        homes: preference.homes,
+        homes: preference.homes(),
         quorum: preference.quorum(),
         version: newest.map(Version::from),
         copies: nodes.iter().filter(|copy| copy.has == Held::Newest).count(),

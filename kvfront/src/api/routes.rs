@@ -213,8 +213,8 @@ mod tests {
         let ops = Arc::new(Ops {
             engine: Engine::Nodes {
                 hub: Hub::start(Arc::clone(&front), &Tasks::new(Shutdown::new())),
-                front,
-                upkeep: Arc::new(Upkeep::new(2)),
+                upkeep: Arc::new(Upkeep::new(&front.ring)),
+                fronts: crate::fronts::Fronts::new(front, false),
             },
             default_consistency: Consistency::Quorum,
             max_value_bytes: kv_api::MAX_VALUE_BYTES,

@@ -18,9 +18,9 @@ pub(crate) struct Api {
 
 impl Api {
     /// For the calls that only our own nodes have.
-    pub(super) fn front(&self) -> Result<&Arc<Front>, ApiError> {
+    pub(super) fn front(&self) -> Result<Arc<Front>, ApiError> {
         match &self.ops.engine {
-            Engine::Nodes { front, .. } => Ok(front),
+            Engine::Nodes { fronts, .. } => Ok(fronts.current()),
             Engine::Etcd(_) => Err(ApiError::not_found(
                 "this kvfront runs on etcd, which has no ring: every member holds every key",
             )),

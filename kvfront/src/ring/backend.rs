@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use register::ring::Member;
+
 /// More nodes than this are a mistake in `BACKENDS`.
 pub const NODES_MAX: usize = 256;
 /// Characters of the longest name.
@@ -69,6 +71,35 @@ impl fmt::Display for Backend {
 }
 
 impl Backend {
+    /// A node of a ring document, whose URL was checked when it was proposed.
+    #[must_use]
+    pub fn of(member: &Member) -> Self {
+        Self {
+            name: Arc::clone(&member.name),
+            url: Arc::clone(&member.url),
+            authority: member.url.trim_start_matches("http://").into(),
+        }
+    }
+
+    /// With a certificate both schemes mean TLS. A node's URL may be its name in the ring, which must not change with the scheme.
+    pub(crate) fn with_plain_scheme(entries: &str, has_tls: bool) -> String {
+        if has_tls {
+            entries.replace("https://", "http://")
+        } else {
+            entries.to_owned()
+        }
+    }
+
+    /// As it is written in `BACKENDS`.
+    #[must_use]
+    pub fn entry(&self) -> String {
+        if self.name == self.url {
+            self.url.to_string()
+        } else {
+            format!("{}={}", self.name, self.url)
+        }
+    }
+
     /// Parses one entry of `BACKENDS`: a URL, or a name (`[A-Za-z0-9_.-]`, at most 64 characters), `=` and a URL. A missing port means 80;
     /// a single trailing slash is forgiven.
     ///

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use register::HlcTime;
 use register::membership::NodeRequest;
 use register::message::{HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest};
 use register::scan::{ScanHead, ScanRange, ScanRecord, ScanRequest};
+use register::{Epoch, HlcTime};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -15,9 +15,9 @@ use tokio::time::{Instant, timeout_at};
 #[cfg(doc)]
 use super::REQUEST_TIMEOUT;
 use super::Transport;
-use super::connection::PostError;
+use super::connection::{PostError, encode, unreadable};
 use super::health::SelfReport;
-use super::node::{Node, SUSPECT_AFTER, Timeouts, encode, unreadable};
+use super::node::{Node, SUSPECT_AFTER, Timeouts};
 use super::queue::lock;
 
 /// The timeout for lists for which the node may have to visit all its records.
@@ -163,11 +163,11 @@ impl Transport {
             let request = PageRequest {
                 clock: self.clocks.tick(),
                 sender: self.clocks.incarnation(),
-                epoch: self.epoch,
+                epoch: self.ring.epoch(),
                 list: list.clone(),
                 limit,
             };
-            let page = place.call::<_, PageReply>(places, "page", "/internal/page", &request, timeouts);
+            let page = place.call::<_, PageReply>(places, request.epoch, "page", "/internal/page", &request, timeouts);
             match page.await {
                 Err(error) if error.too_large && smaller < SMALLER_PAGES_MAX => {
                     smaller += 1;
@@ -193,12 +193,19 @@ impl Transport {
         let request = ScanRequest {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
-            epoch: self.epoch,
+            epoch: self.ring.epoch(),
             range,
             limit,
         };
         let place = &self.nodes[node];
-        let page = place.call::<_, ScanPage>(&place.calls, "scan", "/internal/scan", &request, Timeouts::SHORT);
+        let page = place.call::<_, ScanPage>(
+            &place.calls,
+            request.epoch,
+            "scan",
+            "/internal/scan",
+            &request,
+            Timeouts::SHORT,
+        );
         match page.await {
             // An empty page before the end would stall the scan.
             Ok(page) if page.head.records == 0 && !page.head.end => Err(CallError {
@@ -217,13 +224,14 @@ impl Transport {
         let envelope = NodeEnvelope {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
-            epoch: self.epoch,
+            epoch: self.ring.epoch(),
             request,
         };
         let place = &self.nodes[node];
         let answer: NodeEnvelopeReply = place
             .call(
                 &place.upkeep_calls,
+                envelope.epoch,
                 "node",
                 "/internal/node",
                 &envelope,
@@ -250,12 +258,13 @@ impl Transport {
         let request = HashRequest {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
-            epoch: self.epoch,
+            epoch: self.ring.epoch(),
             partitions,
         };
         let place = &self.nodes[node];
         let answer = place.call(
             &place.upkeep_calls,
+            request.epoch,
             "hashes",
             "/internal/hashes",
             &request,
@@ -271,6 +280,7 @@ impl Node {
     async fn call<Q: Serialize, R: Answer>(
         &self,
         places: &Semaphore,
+        epoch: Epoch,
         name: &'static str,
         path: &str,
         request: &Q,
@@ -285,7 +295,7 @@ impl Node {
         };
         let _turn = turn.map_err(|_| PostError::unsent("kvfront is stopping"))?;
         let asked = Instant::now();
-        let answer = timeout_at(deadline, self.call_now(name, path, request, timeouts)).await;
+        let answer = timeout_at(deadline, self.call_now(epoch, name, path, request, timeouts)).await;
         answer.unwrap_or_else(|_| {
             let reason = format!("no answer within {wait_ms} ms");
             if timeouts.is_long() || asked.elapsed() < SUSPECT_AFTER {
@@ -299,6 +309,7 @@ impl Node {
 
     async fn call_now<Q: Serialize, R: Answer>(
         &self,
+        epoch: Epoch,
         name: &'static str,
         path: &str,
         request: &Q,
@@ -306,8 +317,7 @@ impl Node {
     ) -> Result<R, PostError> {
         let mut slot = lock(&self.idle_connections).pop();
         let result: Result<R, PostError> = async {
-            let (status, body) = self.post(&mut slot, path, encode(request)?, timeouts).await?;
-            self.check_status(status, &body)?;
+            let body = self.post(&mut slot, epoch, path, encode(request)?, timeouts).await?;
             let reply = R::read(body).map_err(unreadable)?;
             self.observe(reply.clock())?;
             Ok(reply)
@@ -320,7 +330,7 @@ impl Node {
                 }
             }
             // The node is well: it was asked for too much, or for something it will not do.
-            Err(error) if error.too_large => {}
+            Err(error) if error.too_large || error.outdated => {}
             Err(error) if error.refused || timeouts.is_long() => self.noted_refusal(name, &error.reason),
             Err(error) => self.failed(name, &error.reason),
         }

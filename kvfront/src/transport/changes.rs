@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::Transport;
 use super::connection::{Connection, connected};
+use super::refusal::is_ring_refusal;
 
 /// The path of the feed.
 const CHANGES_PATH: &str = "/internal/changes";
@@ -63,7 +64,7 @@ impl ChangesClient {
         let request = ChangesRequest {
             clock: transport.clocks.tick(),
             sender: transport.clocks.incarnation(),
-            epoch: transport.epoch,
+            epoch: transport.ring.epoch(),
             incarnation: range.incarnation,
             after_commit: range.after_commit,
             limit: range.limit,
@@ -79,6 +80,11 @@ impl ChangesClient {
             .await
             .map_err(|_| format!("no answer within {:?}", range.wait + ANSWER_TIMEOUT))?
             .map_err(|e| e.reason)?;
+        if is_ring_refusal(status, &body) {
+            // The caller asks again, under this document or under the newer one that this finds.
+            let reconciled = transport.nodes[node].reconcile(request.epoch, &body).await;
+            reconciled.map_err(|e| e.reason)?;
+        }
         if status != StatusCode::OK {
             let detail: String = String::from_utf8_lossy(&body).chars().take(200).collect();
             return Err(format!("the node answered {status}: {detail}"));

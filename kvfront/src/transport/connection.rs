@@ -17,6 +17,8 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+/// An envelope or a call that is not answered by then counts as lost.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// A TCP connection that is not there by then counts as refused.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// The same for the TLS handshake after it.
@@ -45,6 +47,8 @@ pub(super) struct PostError {
     pub(super) too_large: bool,
     /// True when the node answered, and will not do it.
     pub(super) refused: bool,
+    /// True when the node refused it because it was sent under a ring document that is no longer the newest. The node is well.
+    pub(super) outdated: bool,
     /// For logs, metrics and the 503.
     pub(super) reason: String,
 }
@@ -56,6 +60,7 @@ impl PostError {
             delivered: false,
             too_large: false,
             refused: false,
+            outdated: false,
             reason: reason.into(),
         }
     }
@@ -68,12 +73,21 @@ impl PostError {
         }
     }
 
+    /// The node refused it, and this kvfront has a newer ring document by now.
+    pub(super) fn outdated() -> Self {
+        Self {
+            outdated: true,
+            ..Self::refused("the ring has changed")
+        }
+    }
+
     /// Something may have been sent.
     pub(super) fn sent(reason: impl Into<String>) -> Self {
         Self {
             delivered: true,
             too_large: false,
             refused: false,
+            outdated: false,
             reason: reason.into(),
         }
     }
@@ -160,4 +174,21 @@ pub(super) async fn connected<'a>(
         *slot = Some(Connection::open(authority, credentials).await?);
     }
     slot.as_mut().ok_or_else(|| PostError::unsent("no connection"))
+}
+
+/// An answer that cannot be read.
+#[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` takes")]
+pub(super) fn unreadable(error: postcard::Error) -> PostError {
+    PostError::sent(format!("the answer cannot be read: {error}"))
+}
+
+pub(super) fn encode<T: serde::Serialize>(message: &T) -> Result<Bytes, PostError> {
+    encode_sized(message, 0)
+}
+
+/// With room for so many bytes at once.
+pub(super) fn encode_sized<T: serde::Serialize>(message: &T, bytes: usize) -> Result<Bytes, PostError> {
+    postcard::to_extend(message, Vec::with_capacity(bytes))
+        .map(Bytes::from)
+        .map_err(|e| PostError::unsent(format!("cannot be encoded: {e}")))
 }

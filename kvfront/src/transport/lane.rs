@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use register::{Envelope, EnvelopeReply, Key, Request};
+use register::{Envelope, EnvelopeReply, Epoch, Key, Request};
 use service::Shutdown;
 
-use super::connection::{Connection, PostError};
+use super::connection::{Connection, PostError, encode_sized, unreadable};
 use super::health::SelfReport;
-use super::node::{MessageKind, Node, Timeouts, encode_sized, unreadable};
+use super::node::{MessageKind, Node, Timeouts};
 use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
 /// How often a suspected node is asked whether it is back.
@@ -24,11 +24,14 @@ const EXCHANGE_PATH: &str = "/internal/exchange";
 impl Node {
     /// Sends one envelope and answers every ticket of it.
     async fn exchange(&self, slot: &mut Option<Connection>, batch: Vec<Pending>) {
+        let Some(epoch) = batch.first().map(|first| first.epoch) else {
+            return;
+        };
         self.metrics.envelope(batch.len());
         let bytes = batch.iter().map(|pending| pending.cost).sum();
         let (requests, tickets): (Vec<_>, Vec<_>) = batch.into_iter().map(|p| ((p.key, p.request), p.ticket)).unzip();
         let sent = requests.len();
-        match self.ask(slot, requests, bytes).await {
+        match self.ask(slot, epoch, requests, bytes).await {
             Ok(reply) => {
                 self.grow_batches();
                 Ticket::reply_all(tickets.into_iter().zip(reply.replies));
@@ -46,11 +49,12 @@ impl Node {
     async fn ask(
         &self,
         slot: &mut Option<Connection>,
+        epoch: Epoch,
         requests: Vec<(Key, Request)>,
         bytes: usize,
     ) -> Result<EnvelopeReply, PostError> {
         let expected = requests.len();
-        let result = self.ask_inner(slot, requests, bytes).await.and_then(|reply| {
+        let result = self.ask_inner(slot, epoch, requests, bytes).await.and_then(|reply| {
             if reply.replies.len() == expected {
                 Ok(reply)
             } else {
@@ -68,6 +72,7 @@ impl Node {
                 floor: reply.floor,
                 standing: reply.standing,
             }),
+            Err(error) if error.outdated => {}
             Err(error) => {
                 *slot = None;
                 if !error.too_large {
@@ -81,19 +86,19 @@ impl Node {
     async fn ask_inner(
         &self,
         slot: &mut Option<Connection>,
+        epoch: Epoch,
         requests: Vec<(Key, Request)>,
         bytes: usize,
     ) -> Result<EnvelopeReply, PostError> {
         let envelope = Envelope {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
-            epoch: self.epoch,
+            epoch,
             requests,
         };
         let body = encode_sized(&envelope, bytes)?;
         drop(envelope);
-        let (status, body) = self.post(slot, EXCHANGE_PATH, body, Timeouts::SHORT).await?;
-        self.check_status(status, &body)?;
+        let body = self.post(slot, epoch, EXCHANGE_PATH, body, Timeouts::SHORT).await?;
         let reply: EnvelopeReply = postcard::from_bytes(&body).map_err(unreadable)?;
         self.observe(reply.clock)?;
         Ok(reply)
@@ -139,7 +144,7 @@ pub(super) async fn run_probe(node: Arc<Node>, stop: Shutdown) {
         if in_doubt || node.health.silent_for(PROBE_QUIET_AFTER) {
             tokio::select! {
                 () = stop.stopped() => return,
-                _ = node.ask(&mut slot, Vec::new(), 0) => {}
+                _ = node.ask(&mut slot, node.newest.get().epoch(), Vec::new(), 0) => {}
             }
         }
         let pause = if !node.health.is_learnt() {

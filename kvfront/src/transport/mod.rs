@@ -10,6 +10,7 @@
 //!
 //! - `node`: what waits for a node and how it is posted; `lane`: envelopes; `calls`: everything else but `changes`, a node's feed.
 //! - `queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
+//! - `pool`: the tasks of each node. `ring_call`: ring documents. `refusal`: what a node says when it does nothing.
 
 mod calls;
 pub(crate) mod changes;
@@ -17,15 +18,19 @@ mod connection;
 mod health;
 mod lane;
 mod node;
+mod pool;
 mod queue;
+mod refusal;
+mod ring_call;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use http_client::Credentials;
+use register::message::RingReply;
+use register::ring::Adoption;
 use register::{Epoch, Key, Request};
 use service::Shutdown;
 use tokio::sync::watch;
@@ -34,95 +39,171 @@ use tokio_util::task::TaskTracker;
 
 pub use self::calls::CallError;
 pub(crate) use self::calls::ScanPage;
+pub use self::connection::REQUEST_TIMEOUT;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::why_not_voting;
-pub use self::node::REQUEST_TIMEOUT;
 pub(crate) use self::node::SUSPECT_AFTER;
 pub use self::queue::Mailbox;
 pub(crate) use self::queue::Ticket;
+pub(crate) use self::ring_call::RingCaller;
+pub use self::ring_call::{RingCallError, RingReport};
 
-use self::node::{MessageKind, Node};
+use self::node::MessageKind;
+use self::pool::{Pool, StartedNode};
 use self::queue::Pending;
 use crate::clocks::Clocks;
 use crate::metrics::FrontMetrics;
-use crate::ring::Backend;
+use crate::ring::{Backend, NewestRing, Ring};
 
 /// A message that could not be sent within this time is turned away as not delivered: its round is about to end anyway.
 const QUEUE_WAIT_MAX: Duration = Duration::from_millis(600);
 /// How long the lanes may take to end at a stop.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// All nodes, as one sends messages to them.
+/// The nodes of one ring document. Every message is sent under that document. A node's connections, queues and health are shared with the
+/// transports of the other documents.
 #[derive(Debug)]
 pub struct Transport {
-    nodes: Vec<Arc<Node>>,
-    epoch: Epoch,
+    ring: Arc<Ring>,
+    nodes: Vec<Arc<StartedNode>>,
     clocks: Arc<Clocks>,
-    news: watch::Sender<()>,
-    tracker: TaskTracker,
-    stop: Shutdown,
+    pool: Arc<Pool>,
+    /// The transport that took over from this one.
+    next: OnceLock<Arc<Self>>,
 }
 
 impl Transport {
-    /// Starts the lanes and the probe of each node of this ring. They run until [`Self::stop`].
+    /// Starts the lanes and the probe of each node of the first ring. They run until [`Self::stop`].
     #[must_use]
-    pub fn start(backends: &[Backend], epoch: Epoch, clocks: Arc<Clocks>, metrics: &Arc<FrontMetrics>) -> Arc<Self> {
-        Self::start_with(backends, epoch, clocks, metrics, &Credentials::default())
+    pub fn start(ring: Ring, clocks: Arc<Clocks>, metrics: &Arc<FrontMetrics>) -> Arc<Self> {
+        Self::start_with(NewestRing::first(ring), clocks, metrics, &Credentials::default())
     }
 
-    /// Like [`Self::start`], for nodes that ask for a key or a certificate.
+    /// Like [`Self::start`], at any document, and for nodes that ask for a key or a certificate.
     #[must_use]
     pub fn start_with(
-        backends: &[Backend],
-        epoch: Epoch,
+        newest: Arc<NewestRing>,
         clocks: Arc<Clocks>,
         metrics: &Arc<FrontMetrics>,
         credentials: &Credentials,
     ) -> Arc<Self> {
-        let (news, tracker, stop) = (watch::Sender::default(), TaskTracker::new(), Shutdown::new());
-        let nodes: Vec<_> = backends
-            .iter()
-            .map(|backend| {
-                let node = Node::new(
-                    backend.clone(),
-                    credentials.clone(),
-                    epoch,
-                    Arc::clone(&clocks),
-                    Arc::clone(metrics),
-                    news.clone(),
-                );
-                Arc::new(node)
-            })
-            .collect();
-        for node in &nodes {
-            for kind in MessageKind::ALL {
-                for &role in kind.lanes() {
-                    tracker.spawn(lane::run_lane(Arc::clone(node), kind, role, stop.clone()).boxed());
-                }
-            }
-            tracker.spawn(lane::run_probe(Arc::clone(node), stop.clone()).boxed());
-        }
-        Arc::new(Self {
-            nodes,
-            epoch,
+        let pool = Pool {
+            newest,
+            credentials: credentials.clone(),
             clocks,
-            news,
-            tracker,
-            stop,
+            metrics: Arc::clone(metrics),
+            news: watch::Sender::default(),
+            tracker: TaskTracker::new(),
+            stop: Shutdown::new(),
+        };
+        Self::of_newest(Arc::new(pool), &[])
+    }
+
+    fn of_newest(pool: Arc<Pool>, started: &[Arc<StartedNode>]) -> Arc<Self> {
+        let ring = pool.newest.get();
+        let node_of = |backend: &Backend| {
+            let known = started.iter().find(|node| node.backend == *backend);
+            known.cloned().unwrap_or_else(|| pool.start(backend))
+        };
+        Arc::new(Self {
+            nodes: ring.backends().iter().map(node_of).collect(),
+            ring,
+            clocks: Arc::clone(&pool.clocks),
+            pool,
+            next: OnceLock::new(),
         })
+    }
+
+    /// The ring that it sends under.
+    #[must_use]
+    pub fn ring(&self) -> &Arc<Ring> {
+        &self.ring
+    }
+
+    /// The newest ring that this kvfront knows.
+    #[must_use]
+    pub fn newest(&self) -> &NewestRing {
+        &self.pool.newest
+    }
+
+    /// True once this kvfront knows a newer ring. That is so before a message fails because the node has one.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        !self.pool.newest.is(&self.ring)
+    }
+
+    /// The transport of the newest ring.
+    #[must_use]
+    pub fn latest(self: &Arc<Self>) -> Arc<Self> {
+        let mut latest = self;
+        while latest.is_outdated() {
+            latest = latest
+                .next
+                .get_or_init(|| Self::of_newest(Arc::clone(&latest.pool), &latest.nodes));
+        }
+        Arc::clone(latest)
+    }
+
+    /// Asks a node for its ring document. A newer one is taken.
+    ///
+    /// # Errors
+    /// There was no usable answer within [`REQUEST_TIMEOUT`].
+    pub async fn ask_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
+        self.nodes[node].ask_ring(&self.ring, false).await
+    }
+
+    /// Like [`Self::ask_ring`], and tells the node this document unless it is the first.
+    ///
+    /// # Errors
+    /// There was no usable answer within [`REQUEST_TIMEOUT`].
+    pub async fn tell_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
+        self.nodes[node].ask_ring(&self.ring, true).await
+    }
+
+    /// A ring call to any address, over a connection of its own. The document in the answer is not taken.
+    ///
+    /// # Errors
+    /// There was no usable answer within [`REQUEST_TIMEOUT`].
+    pub async fn probe(&self, backend: &Backend, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
+        let caller = RingCaller::new(backend.clone(), self.pool.credentials.clone(), Arc::clone(&self.clocks));
+        caller.call(self.ring.epoch(), adoption).await
+    }
+
+    /// A node's last answer to a ring call, under whichever document. `None` before the first, and after a 404.
+    #[must_use]
+    pub fn ring_report(&self, node: usize) -> Option<RingReport> {
+        self.nodes[node].ring_calls.last()
+    }
+
+    /// False for a node that may be of a release without ring documents. That would refuse a whole envelope with one of the ring's keys.
+    #[must_use]
+    pub fn knows_documents(&self, node: usize) -> bool {
+        self.ring.document().number > 1 || self.ring_report(node).is_some()
+    }
+
+    /// Queues one message whose ticket the caller has made.
+    pub(crate) fn send_ticket(&self, node: usize, key: Key, request: Request, ticket: Ticket) {
+        let queue = self.nodes[node].queue(MessageKind::of(&request));
+        let give_up_at = Instant::now() + QUEUE_WAIT_MAX;
+        queue.push_all(&mut vec![Pending::new(
+            self.ring.epoch(),
+            key,
+            request,
+            give_up_at,
+            ticket,
+        )]);
     }
 
     /// Queues one message. Its reply or failure arrives in `mailbox`, exactly once.
     pub fn send(&self, node: usize, key: Key, request: Request, mailbox: &Arc<Mailbox>, round: u32, rank: usize) {
         let ticket = Ticket::new(Arc::clone(mailbox), 0, round, rank);
-        let mut outbox = self.outbox();
-        outbox.add(node, key, request, ticket, Instant::now());
-        self.send_all(&mut outbox);
+        self.send_ticket(node, key, request, ticket);
     }
 
     /// Where messages that are to be queued together are gathered.
     pub(crate) fn outbox(&self) -> Outbox {
         Outbox {
+            epoch: self.ring.epoch(),
             queues: std::iter::repeat_with(Vec::new)
                 .take(self.nodes.len() * MessageKind::ALL.len())
                 .collect(),
@@ -188,7 +269,7 @@ impl Transport {
     /// Changes when a suspected node answers again, and when a node's incarnation or standing changes.
     #[must_use]
     pub fn news(&self) -> watch::Receiver<()> {
-        self.news.subscribe()
+        self.pool.news.subscribe()
     }
 
     /// The highest commit number that a node has shown under this incarnation while it voted, since this kvfront started.
@@ -199,9 +280,9 @@ impl Transport {
 
     /// Ends lanes and probes. What was under way is answered as not known.
     pub async fn stop(&self) {
-        self.stop.stop();
-        self.tracker.close();
-        if timeout(STOP_TIMEOUT, self.tracker.wait()).await.is_err() {
+        self.pool.stop.stop();
+        self.pool.tracker.close();
+        if timeout(STOP_TIMEOUT, self.pool.tracker.wait()).await.is_err() {
             tracing::warn!("connections to the nodes did not end in time");
         }
     }
@@ -210,6 +291,7 @@ impl Transport {
 /// Messages that are to be queued together. Those still in it when it is dropped fail as maybe delivered.
 #[derive(Debug)]
 pub(crate) struct Outbox {
+    epoch: Epoch,
     /// By node, and for each by kind.
     queues: Vec<Vec<Pending>>,
 }
@@ -217,6 +299,6 @@ pub(crate) struct Outbox {
 impl Outbox {
     pub(crate) fn add(&mut self, node: usize, key: Key, request: Request, ticket: Ticket, now: Instant) {
         let place = node * MessageKind::ALL.len() + MessageKind::of(&request) as usize;
-        self.queues[place].push(Pending::new(key, request, now + QUEUE_WAIT_MAX, ticket));
+        self.queues[place].push(Pending::new(self.epoch, key, request, now + QUEUE_WAIT_MAX, ticket));
     }
 }

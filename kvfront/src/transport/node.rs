@@ -7,19 +7,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::StatusCode;
 use http_client::Credentials;
+use register::message::RingReply;
 use register::{Epoch, Request};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
-use super::connection::{Connection, PostError, connected};
+use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected};
 use super::health::{Health, News, SelfReport, clock_refusal_ms};
 use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue};
+use super::refusal::{REFUSED_CLOCK, Refusal, is_ring_refusal};
+use super::ring_call::{RingCallError, RingCaller};
 use crate::clocks::Clocks;
 use crate::metrics::FrontMetrics;
-use crate::ring::Backend;
+use crate::ring::{Backend, NewestRing, Ring};
 
-/// An envelope or a call that is not answered by then counts as lost.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node that leaves an envelope unanswered this long is suspected, so that spares are asked at once; the answer may still come.
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(250);
 /// Pages of keys under way from one node at a time; more wait.
@@ -28,6 +29,9 @@ pub(super) const CALLS_PER_NODE: usize = 4;
 const UPKEEP_CALLS_PER_NODE: usize = 4;
 /// Long calls under way to one node at a time.
 const LONG_CALLS_PER_NODE: usize = 2;
+
+/// How often one message is repeated after its node was told the ring document. Once is enough unless the node is replaced meanwhile.
+const RING_REPEATS_MAX: usize = 2;
 
 /// How long a node may take to answer.
 #[derive(Debug, Clone, Copy)]
@@ -84,7 +88,7 @@ impl MessageKind {
     }
 }
 
-/// One node as this process knows it.
+/// One node as this process knows it, under all ring documents that give it this name and URL.
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) backend: Backend,
@@ -94,7 +98,8 @@ pub(super) struct Node {
     pub(super) health: Health,
     pub(super) clocks: Arc<Clocks>,
     pub(super) metrics: Arc<FrontMetrics>,
-    pub(super) epoch: Epoch,
+    pub(super) newest: Arc<NewestRing>,
+    pub(super) ring_calls: RingCaller,
     news: watch::Sender<()>,
     /// Requests per envelope: halved when a reply was too large to read, grown again by good replies.
     pub(super) batch_max: AtomicUsize,
@@ -108,12 +113,13 @@ impl Node {
     pub(super) fn new(
         backend: Backend,
         credentials: Credentials,
-        epoch: Epoch,
+        newest: Arc<NewestRing>,
         clocks: Arc<Clocks>,
         metrics: Arc<FrontMetrics>,
         news: watch::Sender<()>,
     ) -> Self {
         Self {
+            ring_calls: RingCaller::new(backend.clone(), credentials.clone(), Arc::clone(&clocks)),
             backend,
             credentials,
             reads: Queue::default(),
@@ -121,7 +127,7 @@ impl Node {
             health: Health::new(),
             clocks,
             metrics,
-            epoch,
+            newest,
             news,
             batch_max: AtomicUsize::new(ENVELOPE_MAX_REQUESTS),
             calls: Semaphore::new(CALLS_PER_NODE),
@@ -143,9 +149,75 @@ impl Node {
         self.reads.len() + self.changes.len()
     }
 
+    /// Posts a message that was made under `epoch`, and returns the body of a 200. A node that has an older ring document is told the
+    /// newest, and gets the message again. That is not sending twice, because it did nothing the first time.
+    pub(super) async fn post(
+        &self,
+        slot: &mut Option<Connection>,
+        epoch: Epoch,
+        path: &str,
+        body: Bytes,
+        timeouts: Timeouts,
+    ) -> Result<Bytes, PostError> {
+        // It may be another node of this cluster. That one would take the message, and count twice in a quorum.
+        if let Some(rejection) = self.ring_calls.rejection() {
+            return Err(PostError::refused(rejection));
+        }
+        let mut repeats = 0;
+        loop {
+            let (status, answer) = self.post_connected(slot, path, body.clone(), timeouts).await?;
+            if repeats == RING_REPEATS_MAX || !is_ring_refusal(status, &answer) {
+                return self.check_status(status, &answer).map(|()| answer);
+            }
+            repeats += 1;
+            // Boxed: it is rare, and the future of every message would be larger for it.
+            Box::pin(self.reconcile(epoch, &answer)).await?;
+        }
+    }
+
+    /// After a refusal of a message under `epoch`: takes the node's document if that is newer, or else tells it ours. `Ok` when the node
+    /// now takes such messages.
+    pub(super) async fn reconcile(&self, epoch: Epoch, refusal: &[u8]) -> Result<(), PostError> {
+        let ring = self.newest.get();
+        if ring.epoch() != epoch {
+            return Err(PostError::outdated());
+        }
+        let reply = self.ask_ring(&ring, true).await;
+        if self.newest.get().epoch() != epoch {
+            return Err(PostError::outdated());
+        }
+        let detail = Refusal::of(refusal).detail;
+        let reason = match (self.ring_calls.rejection(), reply) {
+            (Some(rejection), _) => rejection,
+            (None, Ok(reply)) if reply.status.epoch == Some(epoch) => return Ok(()),
+            (None, Err(error)) if ring.document().number > 1 => {
+                format!("the node has another ring document, and could not be told ours: {error}")
+            }
+            (None, _) => format!("the node refuses us: {detail}"),
+        };
+        Err(PostError::refused(reason))
+    }
+
+    /// Asks the node for its document, and takes that if it is newer. With `tell`, the node gets that of `ring` first.
+    pub(super) async fn ask_ring(&self, ring: &Ring, tell: bool) -> Result<RingReply, RingCallError> {
+        let adoption = tell.then(|| ring.adoption_for(&self.backend.name)).flatten();
+        let before = self.ring_calls.rejection();
+        let reply = self.ring_calls.call(ring.epoch(), adoption).await?;
+        if let Some(document) = &reply.document {
+            self.newest.offer(document);
+        }
+        if let Some(reason) = self.ring_calls.rejection() {
+            if before.as_ref() != Some(&reason) {
+                tracing::error!(node = %self.backend, reason, "the node cannot be used");
+            }
+            self.suspect(&reason);
+        }
+        Ok(reply)
+    }
+
     /// Posts over the connection in `slot`, opening one when there is none. A kept-alive connection that turns out to be closed before
     /// anything was written is replaced once: that is not sending twice.
-    pub(super) async fn post(
+    async fn post_connected(
         &self,
         slot: &mut Option<Connection>,
         path: &str,
@@ -199,11 +271,11 @@ impl Node {
     }
 
     /// Turns any status but 200 into an error with the node's explanation.
-    pub(super) fn check_status(&self, status: StatusCode, body: &[u8]) -> Result<(), PostError> {
+    fn check_status(&self, status: StatusCode, body: &[u8]) -> Result<(), PostError> {
         if status == StatusCode::OK {
             return Ok(());
         }
-        let Refusal { detail, refused } = serde_json::from_slice(body).unwrap_or_default();
+        let Refusal { detail, refused } = Refusal::of(body);
         Err(match status {
             // The node refused the whole message because of our clock or our ring, before it handled any request. It counts as never sent.
             StatusCode::CONFLICT => {
@@ -277,33 +349,4 @@ impl Node {
             tracing::warn!(node = %self.backend, reason, "node suspected");
         }
     }
-}
-
-/// [`Refusal::refused`] when it is the clock.
-const REFUSED_CLOCK: &str = "clock";
-
-/// The body of a node's refusal.
-#[derive(Default, serde::Deserialize)]
-#[serde(default)]
-struct Refusal {
-    detail: String,
-    /// Why nothing of the message was done; missing where something may have been.
-    refused: Option<String>,
-}
-
-/// An answer that cannot be read.
-#[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` takes")]
-pub(super) fn unreadable(error: postcard::Error) -> PostError {
-    PostError::sent(format!("the answer cannot be read: {error}"))
-}
-
-pub(super) fn encode<T: serde::Serialize>(message: &T) -> Result<Bytes, PostError> {
-    encode_sized(message, 0)
-}
-
-/// With room for so many bytes at once.
-pub(super) fn encode_sized<T: serde::Serialize>(message: &T, bytes: usize) -> Result<Bytes, PostError> {
-    postcard::to_extend(message, Vec::with_capacity(bytes))
-        .map(Bytes::from)
-        .map_err(|e| PostError::unsent(format!("cannot be encoded: {e}")))
 }

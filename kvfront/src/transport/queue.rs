@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use register::proposer::Event;
-use register::{Key, Reply, Request};
+use register::{Epoch, Key, Reply, Request};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -143,6 +143,8 @@ impl Drop for Ticket {
 /// One queued message.
 #[derive(Debug)]
 pub(crate) struct Pending {
+    /// The ring document that it is sent under.
+    pub(super) epoch: Epoch,
     pub(super) key: Key,
     pub(super) request: Request,
     pub(super) give_up_at: Instant,
@@ -152,9 +154,10 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    pub(super) fn new(key: Key, request: Request, give_up_at: Instant, ticket: Ticket) -> Self {
+    pub(super) fn new(epoch: Epoch, key: Key, request: Request, give_up_at: Instant, ticket: Ticket) -> Self {
         let cost = cost_of(&key, &request);
         Self {
+            epoch,
             key,
             request,
             give_up_at,
@@ -242,8 +245,9 @@ impl Queue {
         }
     }
 
-    /// Waits until a lane of this role has something to send, and takes as much as fits one envelope, at most `max_requests`. Messages that
-    /// have waited past their time are turned away as not delivered. Cancel-safe; any number of lanes may wait.
+    /// Waits until a lane of this role has something to send, and takes as much as fits one envelope: at most `max_requests`, all under
+    /// one ring document. Messages that have waited past their time are turned away as not delivered. Cancel-safe; any number of lanes
+    /// may wait.
     pub(super) async fn take(&self, role: LaneRole, max_requests: usize) -> Vec<Pending> {
         let (at_least, woken) = match role {
             LaneRole::Main => (1, &self.main_lane),
@@ -281,7 +285,8 @@ impl Queue {
         let (mut batch, mut late, mut bytes) =
             (Vec::with_capacity(max_requests.min(inner.waiting.len())), Vec::new(), 0);
         while let Some(next) = inner.waiting.front() {
-            let fits = batch.is_empty() || bytes + next.cost <= ENVELOPE_MAX_BYTES;
+            let goes_with = |first: &Pending| first.epoch == next.epoch && bytes + next.cost <= ENVELOPE_MAX_BYTES;
+            let fits = batch.first().is_none_or(goes_with);
             if batch.len() >= max_requests || !fits {
                 break;
             }

@@ -25,14 +25,13 @@ use super::queue::{
 use super::{CallError, Mailbox, REQUEST_TIMEOUT, SUSPECT_AFTER, Transport};
 use crate::clocks::Clocks;
 use crate::metrics::FrontMetrics;
-use crate::ring::Backend;
+use crate::ring::{Backend, Ring};
 
 fn transport_to(addr: SocketAddr) -> Arc<Transport> {
     let backend = Backend::parse(&format!("http://{addr}")).unwrap();
     let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
     Transport::start(
-        &[backend],
-        register::Epoch(7),
+        Ring::new(vec![backend], 1).unwrap(),
         clocks,
         &Arc::new(FrontMetrics::new(&Metrics::new("test"))),
     )
@@ -375,6 +374,7 @@ fn pending(mailbox: &Arc<Mailbox>, round: u32, value_bytes: usize, give_up_at: I
         state,
     };
     Pending::new(
+        register::Epoch(7),
         Key::data("k"),
         request,
         give_up_at,

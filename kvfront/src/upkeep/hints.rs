@@ -163,10 +163,10 @@ async fn hand_over(front: &Arc<Front>, beat: &Heartbeat, node: usize, record: Pa
         tracing::debug!(?key, node, "a hint that does not belong to this ring");
         return false;
     };
-    let homes_up = preference.nodes[..preference.homes]
+    let homes_up = preference.nodes[..preference.homes()]
         .iter()
         .all(|&home| !front.transport.is_suspected(home));
-    if rank < preference.homes || !homes_up {
+    if rank < preference.homes() || !homes_up {
         return false;
     }
     let work = hand_over_record(front, &key, &preference, rank, held.accepted, state);
@@ -185,7 +185,7 @@ pub(super) async fn hand_over_record(
     accepted: Ballot,
     state: State,
 ) -> bool {
-    let hand_over = HandOver::new(accepted, state, preference.homes, rank, preference.nodes.len());
+    let hand_over = HandOver::new(accepted, state, preference.homes(), rank, preference.nodes.len());
     match maintenance::run(front, key, preference, hand_over).await {
         Ended::Settle => {
             // Whatever comes of it, the next pass sees the key anew.
@@ -226,12 +226,12 @@ pub(crate) mod tests {
         let ring = Ring::new(backends.collect(), 2).unwrap();
         let metrics = Arc::new(FrontMetrics::new(&Metrics::new("test")));
         let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
-        let transport = Transport::start(ring.backends(), ring.epoch(), clocks, &metrics);
+        let transport = Transport::start(ring, clocks, &metrics);
         let answering = || (0..nodes.len()).filter(|&node| !transport.is_suspected(node)).count();
         let mut news = transport.news();
         let all = tokio::time::timeout(Duration::from_secs(10), news.wait_for(|()| answering() == there));
         assert!(all.await.is_ok(), "they answer");
-        Arc::new(Front::new(ring, transport, metrics, Limits::default(), true, 16))
+        Arc::new(Front::new(transport, metrics, Limits::default(), true, 16))
     }
 
     #[tokio::test]
@@ -259,7 +259,7 @@ pub(crate) mod tests {
             // Of a key whose home is the node that may be away.
             let is_home = |key: &Key| {
                 let preference = front.ring.preference(key);
-                let homes = &preference.nodes[..preference.homes];
+                let homes = &preference.nodes[..preference.homes()];
                 homes
                     .iter()
                     .any(|&home| *front.ring.backends()[home].url == format!("http://{}", nodes[2]))

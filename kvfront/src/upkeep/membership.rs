@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::report::Report;
+use super::roll_call::{ask_all, may_plan, votes};
 use super::worker::{Worker, WorkerState, pause_or_news};
 use crate::front::Front;
 use crate::transport::why_not_voting;
@@ -74,6 +75,9 @@ impl Membership {
         let mut compared: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
         for _ in 0..PLANS_MAX {
             self.report(&seen);
+            if !may_plan(&front, &seen) {
+                return;
+            }
             let above = above_all(&front);
             let mut planned = plan(&seen, front.ring.may_be_missing(), above);
             refill_old_copies(&mut planned, &seen, above, |node, incarnation| {
@@ -147,21 +151,13 @@ fn missing_votes(front: &Front, statuses: &[Option<NodeStatus>]) -> Option<Strin
         };
         Some(format!("{}: {why}", front.ring.backends()[node]))
     };
-    let missing: Vec<_> = statuses.iter().enumerate().filter_map(why).collect();
-    let too_many = missing.len() > front.ring.may_be_missing();
+    let voters = statuses
+        .iter()
+        .enumerate()
+        .filter(|(node, _)| front.ring.is_voter(*node));
+    let missing: Vec<_> = voters.filter_map(why).collect();
+    let too_many = !front.ring.has_quorums(|node| votes(statuses[node].as_ref()));
     too_many.then(|| format!("too few nodes vote; {}", missing.join("; ")))
-}
-
-/// Asks every node for its status.
-async fn ask_all(front: &Front) -> Vec<Seen> {
-    join_all((0..front.transport.len()).map(|node| async move {
-        let answer = front.transport.ask_node(node, NodeRequest::Status).await;
-        Seen {
-            name: Arc::clone(&front.ring.backends()[node].name),
-            status: answer.ok().map(|answer| answer.status),
-        }
-    }))
-    .await
 }
 
 /// What an admission is for: the node, and the incarnation and commit number that it showed.

@@ -2,6 +2,7 @@
 //!
 //! | module | in `/ready` | job |
 //! | --- | --- | --- |
+//! | [`following`] | `ring` | learn newer ring documents, and tell the nodes |
 //! | [`quorum`] | `quorum` | notice when too few nodes answer |
 //! | [`membership`] | `membership` | decide with the nodes who votes |
 //! | [`hints`] | `hint_flush` | move records that spares keep for a home back to it |
@@ -9,9 +10,11 @@
 //! | [`collection`] | `collect` | drop tombstones, expired values and mere promises |
 //! | [`repair`] | `repair` | compare replicas, and repair those that differ |
 //!
-//! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader.
+//! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Each worker works under
+//! one ring document, and is replaced with the next.
 
 mod collection;
+mod following;
 pub(crate) mod hints;
 mod maintenance;
 mod membership;
@@ -20,9 +23,10 @@ mod quorum;
 mod refill;
 mod repair;
 mod report;
-mod worker;
+mod roll_call;
+pub(crate) mod worker;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use register::membership::NodeStatus;
@@ -30,6 +34,7 @@ use service::Tasks;
 
 use self::collection::Collection;
 pub(crate) use self::collection::CollectionCounts;
+use self::following::Following;
 use self::hints::HintFlush;
 use self::membership::Membership;
 use self::pace::Pace;
@@ -41,6 +46,8 @@ pub(crate) use self::repair::RepairCounts;
 use self::report::Report;
 use crate::config::Config;
 use crate::front::Front;
+use crate::fronts::Fronts;
+use crate::ring::{Backend, Ring};
 
 /// `/ready` turns to 503 when too few nodes have voted for this long.
 const MEMBERSHIP_MAX_SILENCE: Duration = Duration::from_secs(5);
@@ -51,9 +58,9 @@ const HINT_MIN_SILENCE: Duration = Duration::from_secs(30);
 /// `/ready` turns to 503 when one of the other workers made no step for this long beyond its pause.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 
-/// What the workers last found, for `/cluster`. Lists are by node.
+/// What the workers last found, for `/cluster`. Lists are by node, under one ring document.
 #[derive(Debug)]
-pub(crate) struct Upkeep {
+pub(crate) struct Reports {
     /// What the nodes said of themselves; `None` for those that did not answer when last asked.
     pub(crate) members: Report<Vec<Option<NodeStatus>>>,
     /// Hints that each node held when last listed; `None` before the first listing.
@@ -66,48 +73,98 @@ pub(crate) struct Upkeep {
     pub(crate) repair: Report<RepairCounts>,
 }
 
-impl Upkeep {
-    /// Empty reports for this many nodes.
-    pub(crate) fn new(nodes: usize) -> Self {
+impl Reports {
+    /// Reports for the nodes of `ring`, which begin with what these say of the same nodes of `before`.
+    fn carried(&self, before: &Ring, ring: &Ring) -> Self {
         Self {
+            members: by_name(&self.members, before, ring),
+            hints: by_name(&self.hints, before, ring),
+            // A refill begins anew under each document.
+            refills: Report::new(vec![None; ring.backends().len()]),
+            collection: self.collection.clone(),
+            repair: self.repair.clone(),
+        }
+    }
+}
+
+fn by_name<T: Clone>(report: &Report<Vec<Option<T>>>, before: &Ring, ring: &Ring) -> Report<Vec<Option<T>>> {
+    let known = report.snapshot();
+    let carried = |backend: &Backend| known[before.node_named(&backend.name)?].clone();
+    Report::new(ring.backends().iter().map(carried).collect())
+}
+
+/// The reports of the workers of the newest ring document.
+#[derive(Debug)]
+pub(crate) struct Upkeep {
+    newest: Mutex<(Arc<Ring>, Arc<Reports>)>,
+}
+
+impl Upkeep {
+    /// Empty reports for the nodes of this ring.
+    pub(crate) fn new(ring: &Arc<Ring>) -> Self {
+        let nodes = ring.backends().len();
+        let reports = Reports {
             members: Report::new(vec![None; nodes]),
             hints: Report::new(vec![None; nodes]),
             refills: Report::new(vec![None; nodes]),
             collection: Report::default(),
             repair: Report::default(),
+        };
+        Self {
+            newest: Mutex::new((Arc::clone(ring), Arc::new(reports))),
         }
     }
 
+    /// The reports, with nodes numbered as this front numbers them.
+    pub(crate) fn of(&self, front: &Front) -> Arc<Reports> {
+        // A single assignment cannot be left half done.
+        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let (ring, reports) = &*newest;
+        if ring.epoch() == front.ring.epoch() {
+            return Arc::clone(reports);
+        }
+        let carried = Arc::new(reports.carried(ring, &front.ring));
+        if front.ring.document().number > ring.document().number {
+            *newest = (Arc::clone(&front.ring), Arc::clone(&carried));
+        }
+        carried
+    }
+
     /// Starts all workers.
-    pub(crate) fn start(front: &Arc<Front>, config: &Config, tasks: &Tasks) -> Self {
-        let upkeep = Self::new(front.transport.len());
-        worker::start(tasks, quorum::MAX_SILENCE, {
-            let front = Arc::clone(front);
-            move |beat| QuorumWatch::new(front, beat)
+    pub(crate) fn start(fronts: &Arc<Fronts>, config: &Config, tasks: &Tasks) -> Arc<Self> {
+        let upkeep = Arc::new(Self::new(&fronts.current().ring));
+        let reports_of = || {
+            let upkeep = Arc::clone(&upkeep);
+            move |front: &Front| upkeep.of(front)
+        };
+        worker::start(tasks, fronts, MAX_SILENCE, Following::new);
+        worker::start(tasks, fronts, quorum::MAX_SILENCE, QuorumWatch::new);
+        let reports = reports_of();
+        worker::start(tasks, fronts, MEMBERSHIP_MAX_SILENCE, move |front, beat| {
+            let members = reports(&front).members.clone();
+            Membership::new(front, members, beat)
         });
-        worker::start(tasks, MEMBERSHIP_MAX_SILENCE, {
-            let (front, members) = (Arc::clone(front), upkeep.members.clone());
-            move |beat| Membership::new(front, members, beat)
+        let (reports, every) = (reports_of(), config.hint_flush());
+        let max_silence = (every * HINT_SILENT_PERIODS).max(HINT_MIN_SILENCE);
+        worker::start(tasks, fronts, max_silence, move |front, beat| {
+            let hints = reports(&front).hints.clone();
+            HintFlush::new(front, hints, every, beat)
         });
-        let every = config.hint_flush();
-        worker::start(tasks, (every * HINT_SILENT_PERIODS).max(HINT_MIN_SILENCE), {
-            let (front, hints) = (Arc::clone(front), upkeep.hints.clone());
-            move |beat| HintFlush::new(front, hints, every, beat)
+        let shared_pace = Arc::new(Pace::new(config.repair_keys_per_sec));
+        let (reports, pace) = (reports_of(), Arc::clone(&shared_pace));
+        worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
+            let refills = reports(&front).refills.clone();
+            Refilling::new(front, refills, Arc::clone(&pace), beat)
         });
-        let pace = Arc::new(Pace::new(config.repair_keys_per_sec));
-        worker::start(tasks, MAX_SILENCE, {
-            let (front, refills, pace) = (Arc::clone(front), upkeep.refills.clone(), Arc::clone(&pace));
-            move |beat| Refilling::new(front, refills, pace, beat)
+        let (reports, every, keep) = (reports_of(), config.collect_every(), config.tombstone_keep());
+        worker::start(tasks, fronts, every + MAX_SILENCE, move |front, beat| {
+            let counts = reports(&front).collection.clone();
+            Collection::new(front, counts, every, keep, beat)
         });
-        let (every, keep) = (config.collect_every(), config.tombstone_keep());
-        worker::start(tasks, every + MAX_SILENCE, {
-            let (front, counts) = (Arc::clone(front), upkeep.collection.clone());
-            move |beat| Collection::new(front, counts, every, keep, beat)
-        });
-        let every = config.repair_every();
-        worker::start(tasks, every + MAX_SILENCE, {
-            let (front, counts) = (Arc::clone(front), upkeep.repair.clone());
-            move |beat| Repair::new(front, counts, pace, every, beat)
+        let (reports, every, pace) = (reports_of(), config.repair_every(), Arc::clone(&shared_pace));
+        worker::start(tasks, fronts, every + MAX_SILENCE, move |front, beat| {
+            let counts = reports(&front).repair.clone();
+            Repair::new(front, counts, Arc::clone(&pace), every, beat)
         });
         upkeep
     }

@@ -75,10 +75,9 @@ fn missing(front: &Front) -> Option<String> {
     }
     let away = |node: usize| {
         let status = &statuses[node];
-        status.suspected || status.standing != Some(Standing::Voting)
+        front.ring.is_voter(node) && (status.suspected || status.standing != Some(Standing::Voting))
     };
-    let count = (0..statuses.len()).filter(|&node| away(node)).count();
-    if count <= front.ring.may_be_missing() && front.is_learnt() {
+    if front.ring.has_quorums(|node| !away(node)) && front.is_learnt() {
         return None;
     }
     let names = front.describe_nodes(away);

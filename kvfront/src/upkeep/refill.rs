@@ -284,7 +284,7 @@ impl Pass<'_> {
             return true;
         };
         self.worker.pace.turn(&self.worker.beat).await;
-        let refill = || Refill::new(self.above, preference.homes, preference.nodes.len(), rank);
+        let refill = || Refill::new(self.above, preference.homes(), preference.nodes.len(), rank);
         let filled = maintenance::run_settling(front, key, preference, SETTLES_PER_KEY, refill).await;
         if filled {
             front.metrics.key_filled();

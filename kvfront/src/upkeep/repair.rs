@@ -308,7 +308,7 @@ impl Repair {
             return false;
         };
         let fence = |held: &Held| held.state.as_ref().map_or(0, |state| state.fence);
-        let homes = &held[..preference.homes];
+        let homes = &held[..preference.homes()];
         if !homes
             .iter()
             .all(|home| home.accepted >= stray.accepted && fence(home) >= fence(&stray))

@@ -3,25 +3,29 @@
 //! A [`Worker`] does one piece of work at a time and says how it goes on. [`start`] runs it in a task of its own until the service stops;
 //! `/ready` lists it under its name, with its last success and its last error.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use service::{Heartbeat, Shutdown, Tasks};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::front::Front;
+use crate::fronts::Fronts;
+
 /// What a worker does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum WorkerState {
+pub(crate) enum WorkerState {
     /// It works again at once.
     Busy,
     /// It has nothing to do for this long, unless something [wakes](Worker::idle) it.
     Idle(Duration),
-    /// It has ended.
+    /// It has ended, until the next ring document.
     Done,
 }
 
 /// The body of a background loop. [`start`] runs the loop.
-pub(super) trait Worker: Send + 'static {
+pub(crate) trait Worker: Send + 'static {
     /// What `/ready` calls it.
     const NAME: &'static str;
 
@@ -30,7 +34,7 @@ pub(super) trait Worker: Send + 'static {
         WorkerState::Busy
     }
 
-    /// One piece of work. The stop of the service may end it at any `await`.
+    /// One piece of work. The stop of the service or a newer ring document may end it at any `await`.
     fn work(&mut self) -> impl Future<Output = WorkerState> + Send;
 
     /// Waits for `pause`. A worker that is woken by something returns earlier.
@@ -39,14 +43,29 @@ pub(super) trait Worker: Send + 'static {
     }
 }
 
-/// Starts a worker. `/ready` turns to 503 when it reports no success for `max_silence`.
-pub(super) fn start<W: Worker>(
+/// Starts a worker, and a new one in its place for each ring document. `/ready` turns to 503 when none has reported a success for
+/// `max_silence`.
+pub(crate) fn start<W: Worker>(
     tasks: &Tasks,
+    fronts: &Arc<Fronts>,
     max_silence: Duration,
-    new: impl FnOnce(Heartbeat) -> W + Send + 'static,
+    new: impl Fn(Arc<Front>, Heartbeat) -> W + Send + 'static,
 ) {
+    let fronts = Arc::clone(fronts);
     tasks.spawn(W::NAME, max_silence, |beat, stop| async move {
-        run(new(beat), &stop).await;
+        while !stop.is_stopping() {
+            let front = fronts.current();
+            let worker = new(Arc::clone(&front), beat.clone());
+            let work = async {
+                run(worker, &stop).await;
+                stop.stopped().await;
+            };
+            tokio::select! {
+                biased;
+                () = front.outdated() => {}
+                () = work => {}
+            }
+        }
     });
 }
 
@@ -69,7 +88,7 @@ async fn step(worker: &mut impl Worker, state: WorkerState) -> WorkerState {
 }
 
 /// Waits for `pause` or for [news](crate::transport::Transport::news) of the nodes, whichever comes first.
-pub(super) async fn pause_or_news(pause: Duration, news: &mut watch::Receiver<()>) {
+pub(crate) async fn pause_or_news(pause: Duration, news: &mut watch::Receiver<()>) {
     tokio::select! {
         () = sleep(pause) => {}
         _ = news.changed() => {}
@@ -77,7 +96,7 @@ pub(super) async fn pause_or_news(pause: Duration, news: &mut watch::Receiver<()
 }
 
 /// At most `every`, and at random up to a quarter less, so that several kvfronts do not do the same at the same time.
-pub(super) fn jittered(every: Duration) -> Duration {
+pub(crate) fn jittered(every: Duration) -> Duration {
     every.mul_f64(0.75 + 0.25 * rand::random::<f64>())
 }
 
@@ -114,7 +133,9 @@ mod tests {
 
     fn start_scripted(tasks: &Tasks, states: Vec<WorkerState>) -> mpsc::UnboundedReceiver<Instant> {
         let (worked, times) = mpsc::unbounded_channel();
-        start(tasks, Duration::from_secs(60), |beat| Scripted { states, worked, beat });
+        tasks.spawn(Scripted::NAME, Duration::from_secs(60), |beat, stop| async move {
+            run(Scripted { states, worked, beat }, &stop).await;
+        });
         times
     }
 

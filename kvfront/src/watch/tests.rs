@@ -311,7 +311,7 @@ impl Watch {
             place: Arc::new(Preference {
                 nodes: vec![0, 1, 2],
                 names: ["x", "y", "z"].map(Arc::from).to_vec(),
-                homes: 2,
+                lists: register::Lists::one(2, 3),
             }),
             holes: BTreeSet::new(),
             gaps: 0,

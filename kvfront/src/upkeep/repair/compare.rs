@@ -8,7 +8,7 @@ use crate::ring::Preference;
 /// missing.
 pub(super) fn differs(preference: &Preference, sums: &[Option<u64>]) -> Option<bool> {
     let of_list: Option<Vec<u64>> = preference.nodes.iter().map(|&node| sums[node]).collect();
-    let (homes, spares) = of_list.as_ref()?.split_at(preference.homes);
+    let (homes, spares) = of_list.as_ref()?.split_at(preference.homes());
     let homes_differ = homes.windows(2).any(|pair| pair[0] != pair[1]);
     let strangers = sums.iter().enumerate();
     let strangers = strangers.filter(|(node, _)| preference.rank_of(*node).is_none());
@@ -29,11 +29,11 @@ pub(super) struct Finding {
 
 /// Judges the ballots that the nodes (by number) hold of a key; zero for nothing.
 pub(super) fn judge(preference: &Preference, accepted: &[Ballot]) -> Finding {
-    let (homes, spares) = preference.nodes.split_at(preference.homes);
+    let (homes, spares) = preference.nodes.split_at(preference.homes());
     let holds = |node: usize| !accepted[node].is_zero();
     Finding {
         homes_differ: homes.windows(2).any(|pair| accepted[pair[0]] != accepted[pair[1]]),
-        spares: (preference.homes..)
+        spares: (preference.homes()..)
             .zip(spares)
             .filter(|(_, node)| holds(**node))
             .map(|(rank, _)| rank)
@@ -57,7 +57,7 @@ mod tests {
         Preference {
             nodes: vec![2, 0, 3],
             names: ["c", "a", "d"].map(Arc::from).to_vec(),
-            homes: 2,
+            lists: register::Lists::one(2, 3),
         }
     }
 

@@ -1,0 +1,77 @@
+//! The ring that a kvfront starts with.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use http_client::Credentials;
+use register::Epoch;
+use register::ring::Document;
+use service::settings::SettingError;
+use tokio::time::{Instant, sleep};
+
+use crate::clocks::Clocks;
+use crate::config::Config;
+use crate::ring::{Backend, NewestRing, Ring, RingError, seeds};
+use crate::transport::{RingCallError, RingCaller};
+
+/// How long nodes that do not answer are asked for a stored ring, when the settings describe none.
+const SEEDS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between two such attempts.
+const SEEDS_PAUSE: Duration = Duration::from_millis(100);
+
+/// Document 1, if `BACKENDS` has enough nodes for `RF`. With fewer, they can only be the seeds of a ring that they have stored.
+///
+/// # Errors
+/// The settings describe no ring, and the nodes have none.
+pub(crate) async fn find(
+    config: &Config,
+    credentials: &Credentials,
+    clocks: &Arc<Clocks>,
+) -> anyhow::Result<Arc<NewestRing>> {
+    let backends = config.nodes()?;
+    let (rf, nodes) = match Ring::new(backends.clone(), config.rf) {
+        Err(RingError::BadRf { rf, nodes }) => (rf, nodes),
+        ring => {
+            let newest = NewestRing::first(ring?);
+            newest.add_overrides(&config.later_nodes()?);
+            return Ok(newest);
+        }
+    };
+    match stored(&backends, credentials, clocks).await {
+        Ok(document) => Ok(NewestRing::stored(document, &backends, rf)?),
+        Err(why) => {
+            let takes = format!("a whole number from 1 to the number of nodes in BACKENDS, which is {nodes} ({why})");
+            Err(SettingError::new("RF", rf, takes).into())
+        }
+    }
+}
+
+/// The document that these nodes have stored, or why none was found.
+async fn stored(backends: &[Backend], credentials: &Credentials, clocks: &Arc<Clocks>) -> Result<Document, String> {
+    let caller = |backend: &Backend| RingCaller::new(backend.clone(), credentials.clone(), Arc::clone(clocks));
+    let callers: Vec<_> = backends.iter().map(caller).collect();
+    let deadline = Instant::now() + SEEDS_TIMEOUT;
+    loop {
+        let answers = join_all(callers.iter().map(|caller| caller.call(Epoch::default(), None))).await;
+        let (mut replies, mut silent) = (Vec::new(), Vec::new());
+        for (backend, answer) in backends.iter().zip(answers) {
+            match answer {
+                Ok(reply) => replies.push(reply),
+                Err(RingCallError::Unsupported) => {}
+                Err(error) => silent.push(format!("{backend}: {error}")),
+            }
+        }
+        match seeds::elect(&replies, 0) {
+            Some(document) => return Ok(document.clone()),
+            None if silent.is_empty() => return Err("they have not stored a ring to use instead".to_owned()),
+            None if Instant::now() >= deadline => {
+                return Err(format!(
+                    "no stored ring was found to use instead; {}",
+                    silent.join("; ")
+                ));
+            }
+            None => sleep(SEEDS_PAUSE).await,
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The newest ring that this kvfront knows. It never goes back, and never to another cluster.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use register::ring::{Document, Layout, Stage};
+use tokio::sync::watch;
+
+use super::overrides::Overrides;
+use super::{Backend, Ring, RingError};
+
+/// Shared by everything that may learn of a document, and by everything that has to follow it.
+#[derive(Debug)]
+pub struct NewestRing {
+    ring: watch::Sender<Arc<Ring>>,
+    /// The address of that ring, so that operations can check theirs without a lock. It is not reused while they hold their ring.
+    address: AtomicUsize,
+    /// Held while a ring is built, so that rings are published in order.
+    settings: Mutex<Settings>,
+}
+
+/// `BACKENDS` and `RF`.
+#[derive(Debug)]
+struct Settings {
+    names: Vec<Arc<str>>,
+    rf: usize,
+    overrides: Overrides,
+    /// The last ring that the log has compared the settings with.
+    compared: Option<Layout>,
+}
+
+impl NewestRing {
+    /// Begins at document 1.
+    #[must_use]
+    pub fn first(ring: Ring) -> Arc<Self> {
+        let settings = Settings::new(ring.backends(), ring.rf());
+        Self::new(ring, settings)
+    }
+
+    /// Begins at a stored document, with `backends` and `rf` as the settings give them.
+    ///
+    /// # Errors
+    /// As [`Ring::of`].
+    pub fn stored(document: Document, backends: &[Backend], rf: usize) -> Result<Arc<Self>, RingError> {
+        let mut settings = Settings::new(backends, rf);
+        let ring = settings.ring_of(document)?;
+        Ok(Self::new(ring, settings))
+    }
+
+    fn new(ring: Ring, settings: Settings) -> Arc<Self> {
+        let ring = Arc::new(ring);
+        Arc::new(Self {
+            address: AtomicUsize::new(Arc::as_ptr(&ring).addr()),
+            ring: watch::Sender::new(ring),
+            settings: Mutex::new(settings),
+        })
+    }
+
+    /// The newest ring.
+    #[must_use]
+    pub fn get(&self) -> Arc<Ring> {
+        Arc::clone(&self.ring.borrow())
+    }
+
+    /// Whether this ring is still the newest.
+    #[must_use]
+    pub fn is(&self, ring: &Arc<Ring>) -> bool {
+        self.address.load(Ordering::Acquire) == Arc::as_ptr(ring).addr()
+    }
+
+    /// Waits until this ring is no longer the newest. Cancel-safe.
+    pub async fn superseded(&self, ring: &Arc<Ring>) {
+        // The sender is `self`, so the channel stays open.
+        drop(
+            self.ring
+                .subscribe()
+                .wait_for(|newest| !Arc::ptr_eq(newest, ring))
+                .await,
+        );
+    }
+
+    /// Takes a chosen document if it follows the newest one. Document 1 is followed only by those that began with the same settings.
+    pub(crate) fn offer(&self, document: &Document) {
+        if self.get().document().origin == document.origin {
+            self.join(document);
+        }
+    }
+
+    /// Like [`Self::offer`], for the document that the nodes of `BACKENDS` have [elected](super::seeds::elect).
+    pub(crate) fn join(&self, document: &Document) {
+        let mut settings = self.lock();
+        if self.get().document().is_followed_by(document) {
+            self.publish(&mut settings, document.clone());
+        }
+    }
+
+    /// Gives URLs to nodes that `BACKENDS` does not name, from the next document on.
+    pub(crate) fn add_overrides(&self, backends: &[Backend]) {
+        self.lock().overrides.add(backends);
+    }
+
+    /// From now on this node is reached at the document's URL, whatever `BACKENDS` says.
+    pub(crate) fn drop_override(&self, name: &str) {
+        let mut settings = self.lock();
+        settings.overrides.remove(name);
+        self.publish(&mut settings, self.get().document().clone());
+    }
+
+    fn publish(&self, settings: &mut Settings, document: Document) {
+        let number = document.number;
+        match settings.ring_of(document) {
+            Ok(ring) => self.ring.send_modify(|newest| {
+                *newest = Arc::new(ring);
+                self.address.store(Arc::as_ptr(newest).addr(), Ordering::Release);
+            }),
+            Err(error) => tracing::error!(number, %error, "a ring document cannot be used"),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Settings> {
+        // The settings are consistent after every statement.
+        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Settings {
+    fn new(backends: &[Backend], rf: usize) -> Self {
+        Self {
+            names: backends.iter().map(|backend| Arc::clone(&backend.name)).collect(),
+            rf,
+            overrides: Overrides::new(backends),
+            compared: None,
+        }
+    }
+
+    fn ring_of(&mut self, document: Document) -> Result<Ring, RingError> {
+        let overrides = self.overrides.under(&document);
+        let ring = Ring::of(document, &overrides)?;
+        let (number, phase, nodes) = (ring.document().number, ring.stage(), ring.backends().len());
+        tracing::info!(number, ?phase, nodes, "following a ring document");
+        if phase == Stage::Settled {
+            self.compare_with(&ring);
+        }
+        Ok(ring)
+    }
+
+    /// Logs the values that the settings should have, once for each ring that differs from them.
+    fn compare_with(&mut self, ring: &Ring) {
+        let layout = &ring.document().ring;
+        let is_alike = self.rf == layout.rf && layout.nodes.iter().map(|node| &node.name).eq(&self.names);
+        if self.compared.replace(layout.clone()).as_ref() == Some(layout) || is_alike {
+            return;
+        }
+        let entries: Vec<_> = ring.backends().iter().map(Backend::entry).collect();
+        tracing::warn!(
+            "BACKENDS or RF differ from the ring that the nodes have stored, which is used; set BACKENDS={} RF={}",
+            entries.join(","),
+            layout.rf
+        );
+    }
+}

@@ -1,0 +1,76 @@
+//! Starts the lanes and the probe of a node, and ends them when no ring document in use has the node any more.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use http_client::Credentials;
+use service::Shutdown;
+use tokio::sync::watch;
+use tokio_util::task::TaskTracker;
+
+use super::lane;
+use super::node::{MessageKind, Node};
+use crate::clocks::Clocks;
+use crate::metrics::FrontMetrics;
+use crate::ring::{Backend, NewestRing};
+
+/// What the nodes of all ring documents share.
+#[derive(Debug)]
+pub(super) struct Pool {
+    pub(super) newest: Arc<NewestRing>,
+    pub(super) credentials: Credentials,
+    pub(super) clocks: Arc<Clocks>,
+    pub(super) metrics: Arc<FrontMetrics>,
+    pub(super) news: watch::Sender<()>,
+    pub(super) tracker: TaskTracker,
+    pub(super) stop: Shutdown,
+}
+
+impl Pool {
+    pub(super) fn start(&self, backend: &Backend) -> Arc<StartedNode> {
+        let node = Arc::new(Node::new(
+            backend.clone(),
+            self.credentials.clone(),
+            Arc::clone(&self.newest),
+            Arc::clone(&self.clocks),
+            Arc::clone(&self.metrics),
+            self.news.clone(),
+        ));
+        let stop = self.stop.child();
+        for kind in MessageKind::ALL {
+            for &role in kind.lanes() {
+                self.tracker
+                    .spawn(lane::run_lane(Arc::clone(&node), kind, role, stop.clone()).boxed());
+            }
+        }
+        self.tracker
+            .spawn(lane::run_probe(Arc::clone(&node), stop.clone()).boxed());
+        Arc::new(StartedNode { node, stop })
+    }
+}
+
+/// A node whose lanes and probe run until this is dropped.
+#[derive(Debug)]
+pub(super) struct StartedNode {
+    node: Arc<Node>,
+    stop: Shutdown,
+}
+
+impl Deref for StartedNode {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Drop for StartedNode {
+    fn drop(&mut self) {
+        self.stop.stop();
+        let name = &self.node.backend.name;
+        if self.node.newest.get().node_named(name).is_none() {
+            self.node.metrics.forget_node(name);
+        }
+    }
+}
