@@ -9,7 +9,10 @@ use etcd::testing::Etcd;
 use kvfront::ring::{Backend, Ring};
 use kvstore::storage::{CacheLimits, Store as Storage, StoreMetrics, StoreOptions};
 use register::membership::{NodeRequest, NodeStatus};
-use register::message::{List, NodeEnvelope, NodeEnvelopeReply, PageRecord, PageReply, PageRequest};
+use register::message::{
+    List, NodeEnvelope, NodeEnvelopeReply, PageRecord, PageReply, PageRequest, RingReply, RingRequest,
+};
+use register::ring::Document;
 use register::{Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -221,6 +224,21 @@ impl Store {
         self.ask::<_, NodeEnvelopeReply>("node", &envelope).await.status
     }
 
+    /// Its answer to a question about its ring document, which it gives under any ring.
+    pub(crate) async fn ring_reply(&self) -> RingReply {
+        let request = RingRequest {
+            clock: now(),
+            sender: 1,
+            epoch: Epoch::default(),
+            adoption: None,
+        };
+        self.ask("ring", &request).await
+    }
+
+    pub(crate) fn url(&self) -> String {
+        format!("http://{}", self.addr)
+    }
+
     /// All its records, tombstones and promises included.
     pub(crate) async fn records(&self, epoch: Epoch) -> Vec<PageRecord> {
         let mut records: Vec<PageRecord> = Vec::new();
@@ -393,7 +411,7 @@ pub(crate) struct Cluster {
     pub(crate) stores: Vec<Store>,
     pub(crate) client: Client,
     pub(crate) etcd: Option<Etcd>,
-    _dir: Option<tempfile::TempDir>,
+    dir: Option<tempfile::TempDir>,
 }
 
 impl Cluster {
@@ -411,7 +429,7 @@ impl Cluster {
             stores: Vec::new(),
             client,
             etcd: Some(etcd),
-            _dir: None,
+            dir: None,
         })
     }
 
@@ -447,7 +465,7 @@ impl Cluster {
             stores,
             client,
             etcd: None,
-            _dir: Some(dir),
+            dir: Some(dir),
         }
     }
 
@@ -460,7 +478,7 @@ impl Cluster {
             stores,
             client,
             etcd: None,
-            _dir: Some(dir),
+            dir: Some(dir),
         }
     }
 
@@ -475,7 +493,7 @@ impl Cluster {
             stores,
             client,
             etcd: None,
-            _dir: Some(dir),
+            dir: Some(dir),
         }
     }
 
@@ -486,6 +504,43 @@ impl Cluster {
             stores.push(Store::start(dir.path(), &format!("node{node}")).await);
         }
         (stores, dir)
+    }
+
+    /// Starts an empty kvstore that is in no ring. Returns its place in `stores`.
+    pub(crate) async fn start_spare(&mut self) -> usize {
+        let place = self.stores.len();
+        let dir = self.dir.as_ref().expect("a cluster of kvstores");
+        self.stores
+            .push(Store::start(dir.path(), &format!("node{place}")).await);
+        place
+    }
+
+    /// The newest document that a running node has. `None` while that is document 1.
+    pub(crate) async fn document(&self) -> Option<Document> {
+        let mut documents = Vec::new();
+        for store in self.stores.iter().filter(|store| store.is_running()) {
+            documents.extend(store.ring_reply().await.document);
+        }
+        documents.into_iter().max_by_key(|document| document.number)
+    }
+
+    /// Asks for a ring of the stores at these places, with `rf` copies.
+    pub(crate) async fn propose(&self, stores: &[usize], rf: usize) -> Answer {
+        let nodes: Vec<_> = stores.iter().map(|&place| self.stores[place].url()).collect();
+        let body = json!({ "nodes": nodes, "rf": rf });
+        self.client.put_raw("/ring", body.to_string()).await
+    }
+
+    /// Changes the ring as [`Self::propose`] asks, and waits until the change is complete. Returns the settled document.
+    pub(crate) async fn change_to(&self, stores: &[usize], rf: usize) -> Document {
+        let before = self.document().await.map_or(1, |document| document.number);
+        let (status, body) = self.propose(stores, rf).await;
+        assert_eq!(status, 202, "{body}");
+        let is_complete = |document: &Document| document.formed_at > before;
+        eventually("the change is complete", || async {
+            self.document().await.filter(is_complete)
+        })
+        .await
     }
 
     /// Waits until all nodes are up, vote, and have nothing to hand over.
@@ -519,6 +574,7 @@ impl Cluster {
         all
     }
 
+    /// Document 1, if all stores are in it.
     pub(crate) fn ring(&self) -> Ring {
         let list: Vec<String> = self.addrs().iter().map(|addr| format!("http://{addr}")).collect();
         Ring::new(Backend::parse_list(&list.join(",")).unwrap(), 2).unwrap()
