@@ -19,6 +19,7 @@ mod admission;
 pub mod answers;
 mod api;
 mod cells;
+mod change;
 pub mod clocks;
 mod cluster_report;
 mod command;

@@ -1,5 +1,7 @@
 //! What kvfront counts. Names are prefixed with `kvfront_` in `/metrics`.
 
+mod ring;
+
 use std::time::Duration;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -10,6 +12,8 @@ use prometheus_client::metrics::histogram::Histogram;
 use register::change::{Answer, Command};
 use register::proposer::Outcome;
 use service::metrics::{Metrics, latency_histogram};
+
+use self::ring::RingMetrics;
 
 /// Bounds of the envelope size histogram, in messages.
 const ENVELOPE_BOUNDS: [f64; 13] = [
@@ -101,6 +105,7 @@ struct NodeLabels {
 /// The counters, gauges and histograms of one kvfront.
 #[derive(Debug)]
 pub struct FrontMetrics {
+    pub(crate) ring: RingMetrics,
     ops: Family<OpLabels, Counter>,
     op_seconds: Family<KindLabels, Histogram>,
     ops_running: Gauge,
@@ -111,6 +116,7 @@ pub struct FrontMetrics {
     node_errors: Family<NodeErrorLabels, Counter>,
     node_suspected: Family<NodeLabels, Gauge>,
     node_voting: Family<NodeLabels, Gauge>,
+    node_joining: Family<NodeLabels, Gauge>,
     clock_refusals: Family<NodeLabels, Counter>,
     hints_waiting: Family<NodeLabels, Gauge>,
     hints_handed_over: Counter,
@@ -145,6 +151,7 @@ impl FrontMetrics {
     #[must_use]
     pub fn new(metrics: &Metrics) -> Self {
         Self {
+            ring: RingMetrics::new(metrics),
             ops: metrics.register("ops", "Register operations by kind and outcome", Family::default()),
             op_seconds: metrics.register(
                 "op_seconds",
@@ -181,6 +188,11 @@ impl FrontMetrics {
             node_voting: metrics.register(
                 "node_voting",
                 "1 while a node votes: not before it was admitted, nor while it is being filled",
+                Family::default(),
+            ),
+            node_joining: metrics.register(
+                "node_joining",
+                "1 while a node is only in the next ring",
                 Family::default(),
             ),
             clock_refusals: metrics.register(
@@ -328,7 +340,12 @@ impl FrontMetrics {
     /// Drops the series of a node that has left the ring.
     pub(crate) fn forget_node(&self, node: &str) {
         let labels = NodeLabels { node: node.to_owned() };
-        for gauges in [&self.node_suspected, &self.node_voting, &self.hints_waiting] {
+        for gauges in [
+            &self.node_suspected,
+            &self.node_voting,
+            &self.node_joining,
+            &self.hints_waiting,
+        ] {
             gauges.remove(&labels);
         }
         self.clock_refusals.remove(&labels);
@@ -348,6 +365,12 @@ impl FrontMetrics {
         self.node_voting
             .get_or_create(&NodeLabels { node: node.to_owned() })
             .set(i64::from(voting));
+    }
+
+    pub(crate) fn joining(&self, node: &str, joining: bool) {
+        self.node_joining
+            .get_or_create(&NodeLabels { node: node.to_owned() })
+            .set(i64::from(joining));
     }
 
     pub(crate) fn clock_refusal(&self, node: &str) {

@@ -8,6 +8,8 @@
 //!   [`Collect`], which needs every node of the key's list: while one is away, its keys' tombstones wait.
 //! - A mere promise is dropped by its node alone.
 //!
+//! While the ring changes, nodes drop nothing: values still expire, and all else waits.
+//!
 //! Several kvfronts may collect the same keys at the same time.
 
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use futures_util::stream::{self, StreamExt};
 use register::collect::{Collect, may_be_collected};
 use register::maintenance::Ended;
 use register::message::{List, PageRecord, Reply};
+use register::ring::Stage;
 use register::{Request, Standing};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -44,7 +47,7 @@ enum Visit {
     Tombstone,
     /// The promise has been dropped.
     Promise,
-    /// It is to be kept: too young, or its fence must be remembered.
+    /// It is to be kept: too young, its fence must be remembered, or the ring is changing.
     Kept,
     /// It waits for a node that is away or does not vote.
     Waiting,
@@ -127,7 +130,8 @@ impl Worker for Collection {
 impl Collection {
     async fn collect_all(&mut self) {
         let (mut failed, mut counts) = (Vec::new(), CollectionCounts::default());
-        for node in 0..self.after_commits.len() {
+        let ring = Arc::clone(&self.front.ring);
+        for node in (0..self.after_commits.len()).filter(|node| ring.is_in_settled(*node)) {
             self.beat.ok();
             if let Err(error) = self.collect_from(node, &mut counts).await {
                 failed.push(format!("{}: {error}", self.front.ring.backends()[node]));
@@ -191,8 +195,9 @@ async fn visit(front: &Arc<Front>, keep: Duration, node: usize, record: PageReco
     let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
     let is_young = |made: register::Ballot| made.time.unix_ms().saturating_add(keep_ms) > now_ms;
     let preference = Arc::clone(front.ring.preference(&key));
+    let is_changing = front.ring.stage() != Stage::Settled;
     let Some(state) = held.state else {
-        if is_young(held.promised) {
+        if is_changing || is_young(held.promised) {
             return Visit::Kept;
         }
         let collect = Request::Collect { ballot: held.promised };
@@ -208,7 +213,7 @@ async fn visit(front: &Arc<Front>, keep: Duration, node: usize, record: PageReco
             Visit::Failed
         };
     }
-    if is_young(held.accepted) || !may_be_collected(&key, held.accepted, &state) {
+    if is_changing || is_young(held.accepted) || !may_be_collected(&key, held.accepted, &state) {
         return Visit::Kept;
     }
     let is_there = |node: &usize| {

@@ -3,6 +3,8 @@
 //! Every `HINT_FLUSH_SEC`, and at once when a node comes back, each node's hints are listed oldest first, page by page, and run through
 //! `register`'s hand-over. A pass is bounded; the next one resumes where it ended.
 //!
+//! While the ring changes, nodes drop nothing, so hints are only counted.
+//!
 //! Several kvfronts may flush the same hints at the same time, without a lock: installing twice is installing once, a forget names the
 //! ballot it may drop, and a settling change is an ordinary operation. Doing a hint twice costs a few messages; a lock per node would
 //! cost as many on each pass, and a holder that dies would delay the flush by the lock's TTL. A random part in the pause keeps kvfronts
@@ -15,6 +17,7 @@ use futures_util::stream::{self, StreamExt};
 use register::handover::HandOver;
 use register::maintenance::Ended;
 use register::message::{List, PageRecord};
+use register::ring::Stage;
 use register::{Ballot, Key, State};
 use service::Heartbeat;
 use tokio::sync::watch;
@@ -60,6 +63,10 @@ impl HintFlush {
         every: Duration,
         beat: Heartbeat,
     ) -> Self {
+        if front.ring.document().number > 1 && front.is_learnt() {
+            // Documents may follow each other faster than flushes do.
+            beat.ok();
+        }
         Self {
             waiting,
             every,
@@ -95,7 +102,8 @@ impl Worker for HintFlush {
 impl HintFlush {
     async fn flush_all(&mut self) {
         let mut failed = Vec::new();
-        for node in 0..self.cursors.len() {
+        let ring = Arc::clone(&self.front.ring);
+        for node in (0..self.cursors.len()).filter(|node| ring.is_in_settled(*node)) {
             if let Err(error) = self.flush_node(node).await {
                 self.cursors[node] = Cursor::default();
                 failed.push(error);
@@ -166,7 +174,7 @@ async fn hand_over(front: &Arc<Front>, beat: &Heartbeat, node: usize, record: Pa
     let homes_up = preference.nodes[..preference.homes()]
         .iter()
         .all(|&home| !front.transport.is_suspected(home));
-    if rank < preference.homes() || !homes_up {
+    if rank < preference.homes() || !homes_up || front.ring.stage() != Stage::Settled {
         return false;
     }
     let work = hand_over_record(front, &key, &preference, rank, held.accepted, state);
@@ -177,7 +185,7 @@ async fn hand_over(front: &Arc<Front>, beat: &Heartbeat, node: usize, record: Pa
 }
 
 /// Moves the record of a spare (of this rank) home; true when the spare has dropped it.
-pub(super) async fn hand_over_record(
+pub(crate) async fn hand_over_record(
     front: &Front,
     key: &Key,
     preference: &Preference,

@@ -9,16 +9,17 @@
 //! | [`refill`] | `refill` | fill a node whose disk was lost |
 //! | [`collection`] | `collect` | drop tombstones, expired values and mere promises |
 //! | [`repair`] | `repair` | compare replicas, and repair those that differ |
+//! | [`change`](crate::change) | `ring_change` | drive a change of the ring, and tidy after it |
 //!
-//! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Each worker works under
-//! one ring document, and is replaced with the next.
+//! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Only a change of the
+//! ring has one driver, to save work. Each worker works under one ring document, and is replaced with the next.
 
 mod collection;
 mod following;
 pub(crate) mod hints;
-mod maintenance;
+pub(crate) mod maintenance;
 mod membership;
-mod pace;
+pub(crate) mod pace;
 mod quorum;
 mod refill;
 mod repair;
@@ -44,6 +45,7 @@ use self::refill::Refilling;
 use self::repair::Repair;
 pub(crate) use self::repair::RepairCounts;
 use self::report::Report;
+use crate::change::{Board, Mover, Progress};
 use crate::config::Config;
 use crate::front::Front;
 use crate::fronts::Fronts;
@@ -71,11 +73,13 @@ pub(crate) struct Reports {
     pub(crate) collection: Report<CollectionCounts>,
     /// The last comparison of replicas.
     pub(crate) repair: Report<RepairCounts>,
+    /// How far a change of the ring has come.
+    change: Board,
 }
 
 impl Reports {
     /// Reports for the nodes of `ring`, which begin with what these say of the same nodes of `before`.
-    fn carried(&self, before: &Ring, ring: &Ring) -> Self {
+    fn carried(&self, before: &Ring, ring: &Ring, now_unix_ms: u64) -> Self {
         Self {
             members: by_name(&self.members, before, ring),
             hints: by_name(&self.hints, before, ring),
@@ -83,6 +87,7 @@ impl Reports {
             refills: Report::new(vec![None; ring.backends().len()]),
             collection: self.collection.clone(),
             repair: self.repair.clone(),
+            change: self.change.carried(ring.document(), now_unix_ms),
         }
     }
 }
@@ -109,6 +114,7 @@ impl Upkeep {
             refills: Report::new(vec![None; nodes]),
             collection: Report::default(),
             repair: Report::default(),
+            change: Board::new(ring.document()),
         };
         Self {
             newest: Mutex::new((Arc::clone(ring), Arc::new(reports))),
@@ -123,11 +129,16 @@ impl Upkeep {
         if ring.epoch() == front.ring.epoch() {
             return Arc::clone(reports);
         }
-        let carried = Arc::new(reports.carried(ring, &front.ring));
+        let carried = Arc::new(reports.carried(ring, &front.ring, front.clocks.now_unix_ms()));
         if front.ring.document().number > ring.document().number {
             *newest = (Arc::clone(&front.ring), Arc::clone(&carried));
         }
         carried
+    }
+
+    /// How far the change of this front's document has come.
+    pub(crate) fn progress(&self, front: &Front) -> Progress {
+        self.of(front).change.snapshot()
     }
 
     /// Starts all workers.
@@ -163,8 +174,13 @@ impl Upkeep {
         });
         let (reports, every, pace) = (reports_of(), config.repair_every(), Arc::clone(&shared_pace));
         worker::start(tasks, fronts, every + MAX_SILENCE, move |front, beat| {
-            let counts = reports(&front).repair.clone();
-            Repair::new(front, counts, Arc::clone(&pace), every, beat)
+            let Reports { repair, change, .. } = &*reports(&front);
+            Repair::new(front, repair.clone(), change.clone(), Arc::clone(&pace), every, beat)
+        });
+        let (reports, holder) = (reports_of(), Arc::clone(fronts));
+        worker::start(tasks, fronts, MAX_SILENCE, move |front, beat| {
+            let board = reports(&front).change.clone();
+            Mover::new(front, Arc::clone(&holder), board, Arc::clone(&shared_pace), beat)
         });
         upkeep
     }

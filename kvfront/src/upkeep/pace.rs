@@ -13,13 +13,13 @@ const BEAT_EVERY: Duration = Duration::from_secs(1);
 
 /// So many turns a second, for all workers that share it.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     every: Duration,
     next: Mutex<Instant>,
 }
 
 impl Pace {
-    pub(super) fn new(per_second: u32) -> Self {
+    pub(crate) fn new(per_second: u32) -> Self {
         Self {
             every: Duration::from_secs(1) / per_second.max(1),
             next: Mutex::new(Instant::now()),
@@ -28,7 +28,12 @@ impl Pace {
 
     /// Waits for the next turn, and reports the caller's loop as healthy meanwhile. A caller that stops waiting has used up its turn.
     pub(super) async fn turn(&self, beat: &Heartbeat) {
-        let at = self.next_turn(Instant::now());
+        self.share(1, 1, beat).await;
+    }
+
+    /// Like [`Self::turn`], for `keys` at once, of which `keys_per_turn` make one turn.
+    pub(crate) async fn share(&self, keys: u32, keys_per_turn: u32, beat: &Heartbeat) {
+        let at = self.reserve(Instant::now(), self.every * keys / keys_per_turn);
         loop {
             beat.ok();
             let now = Instant::now();
@@ -39,10 +44,21 @@ impl Pace {
         }
     }
 
-    fn next_turn(&self, now: Instant) -> Instant {
+    /// The turns of this much time.
+    pub(crate) fn turns_in(&self, span: Duration) -> usize {
+        usize::try_from(span.as_nanos() / self.every.as_nanos().max(1)).unwrap_or(usize::MAX)
+    }
+
+    /// The time of this many turns.
+    pub(crate) fn time_for(&self, turns: u64) -> Duration {
+        self.every.saturating_mul(u32::try_from(turns).unwrap_or(u32::MAX))
+    }
+
+    /// Reserves the next free span of time, and returns its beginning.
+    fn reserve(&self, now: Instant, span: Duration) -> Instant {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let at = (*next).max(now.checked_sub(BURST).unwrap_or(now));
-        *next = at + self.every;
+        *next = at + span;
         at
     }
 }
@@ -61,7 +77,7 @@ mod tests {
         let pace = Pace::new(1);
         // Others have taken the next minute.
         for _ in 0..60 {
-            pace.next_turn(Instant::now());
+            pace.reserve(Instant::now(), pace.every);
         }
         let mut waiting = std::pin::pin!(pace.turn(&beat));
         for _ in 0..50 {
@@ -78,7 +94,7 @@ mod tests {
     fn no_more_than_so_many_a_second() {
         let pace = Pace::new(100);
         let start = Instant::now() + Duration::from_secs(10);
-        let last = (0..205).map(|_| pace.next_turn(start)).last().unwrap();
+        let last = (0..205).map(|_| pace.reserve(start, pace.every)).last().unwrap();
         let took = last - start;
         assert!(
             took >= Duration::from_millis(1_900) && took <= Duration::from_millis(2_100),

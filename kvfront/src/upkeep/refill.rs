@@ -7,6 +7,9 @@
 //!    none is left. Others that are being filled themselves are left out, as long as not more have lost their disks than may be missing.
 //! 4. The others are told to remember the node, then it votes.
 //!
+//! "The others" are the nodes of the settled ring, which hold all that is chosen. While the ring is copying, the node is also given the keys
+//! of its future lists. While it is joint, no node is filled.
+//!
 //! After any failure there is a new pass, after a pause. The node keeps its floor and what it was given, so a second pass is quick. Several
 //! kvfronts may fill one node at the same time.
 
@@ -18,6 +21,7 @@ use futures_util::stream::{self, StreamExt};
 use register::membership::{NodeRequest, NodeStatus, Peer};
 use register::message::List;
 use register::refill::Refill;
+use register::ring::Stage;
 use register::{Ballot, Key, Standing};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -111,6 +115,9 @@ impl Worker for Refilling {
 impl Refilling {
     /// Runs one pass for each node that needs filling. Returns the last error, if any.
     async fn fill_all(&self) -> Option<String> {
+        if self.front.ring.stage() == Stage::Joint {
+            return None;
+        }
         let mut failed = None;
         for node in 0..self.front.transport.len() {
             let standing = self.front.transport.status(node).0.standing;
@@ -154,7 +161,8 @@ impl Refilling {
             self.beat.ok();
             sleep(Duration::from_millis(left_ms.clamp(1, 1_000))).await;
         }
-        let others: Vec<usize> = (0..front.transport.len()).filter(|other| *other != node).collect();
+        let is_other = |other: &usize| *other != node && front.ring.is_in_settled(*other);
+        let others: Vec<usize> = (0..front.transport.len()).filter(is_other).collect();
         tell_all(front, &others, &NodeRequest::Raise { floor: above }).await?;
         self.progress.update(|nodes| {
             let progress = nodes[node].get_or_insert_default();
@@ -166,10 +174,20 @@ impl Refilling {
             above,
         };
         let mut left_over = Vec::new();
-        let mut lost = vec![front.ring.backends()[node].to_string()];
+        let mut lost = Vec::new();
+        if front.ring.is_in_settled(node) {
+            lost.push(front.ring.backends()[node].to_string());
+        }
+        // Of the ring's own keys only this one decides anything. The others may not have a quorum without the node.
+        let successor = front.ring.document().successor_key();
+        let prefixes = [
+            Key::DATA.to_string(),
+            Key::LOCK.to_string(),
+            successor.as_text().to_owned(),
+        ];
         for other in &others {
-            for namespace in [Key::DATA, Key::LOCK] {
-                if !pass.walk(*other, namespace, &mut left_over).await? {
+            for prefix in &prefixes {
+                if !pass.walk(*other, prefix, &mut left_over).await? {
                     lost.push(front.ring.backends()[*other].to_string());
                     break;
                 }
@@ -228,17 +246,17 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    /// Visits every key of one namespace that `other` holds, and adds failed keys to `left_over`. Returns false if `other` is being filled
+    /// Visits every key with this prefix that `other` holds, and adds failed keys to `left_over`. Returns false if `other` is being filled
     /// itself and so has lost its data. The remaining nodes hold everything that was chosen, as long as no more nodes have lost their disks
     /// than may be missing.
-    async fn walk(&self, other: usize, namespace: char, left_over: &mut Vec<Key>) -> Result<bool, String> {
+    async fn walk(&self, other: usize, prefix: &str, left_over: &mut Vec<Key>) -> Result<bool, String> {
         let front = &self.worker.front;
         let backend = &front.ring.backends()[other];
         let mut after = None;
         loop {
             self.worker.beat.ok();
             let list = List::Keys {
-                prefix: namespace.to_string(),
+                prefix: prefix.to_owned(),
                 after,
                 reverse: false,
             };
@@ -284,7 +302,7 @@ impl Pass<'_> {
             return true;
         };
         self.worker.pace.turn(&self.worker.beat).await;
-        let refill = || Refill::new(self.above, preference.homes(), preference.nodes.len(), rank);
+        let refill = || Refill::in_lists(self.above, preference.lists.clone(), rank);
         let filled = maintenance::run_settling(front, key, preference, SETTLES_PER_KEY, refill).await;
         if filled {
             front.metrics.key_filled();

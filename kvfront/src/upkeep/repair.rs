@@ -10,6 +10,9 @@
 //!
 //! Only nodes that vote are compared, and only keys whose whole list answers. `REPAIR_KEYS_PER_SEC` limits it. Several kvfronts may do it
 //! at the same time.
+//!
+//! While the ring is copying, nodes drop nothing, so only the homes of the settled ring are compared. Repair pauses while the ring is
+//! joint, and while the tidying after a change does the same work.
 
 mod compare;
 
@@ -22,6 +25,7 @@ use futures_util::stream::{self, StreamExt};
 use register::hashing::{LEAVES_PER_PARTITION, PARTITIONS};
 use register::message::{Held, List, PageReply, Reply};
 use register::proposer::Outcome;
+use register::ring::Stage;
 use register::{Ballot, Key, Request, Standing};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -35,6 +39,7 @@ use super::maintenance;
 use super::pace::Pace;
 use super::report::Report;
 use super::worker::{Worker, WorkerState, jittered};
+use crate::change::Board;
 use crate::front::{Front, KeyCommand};
 use crate::ring::Preference;
 
@@ -72,6 +77,7 @@ pub(super) struct Repair {
     front: Arc<Front>,
     /// Of the last comparison.
     counts: Report<RepairCounts>,
+    change: Board,
     pace: Arc<Pace>,
     every: Duration,
     news: watch::Receiver<()>,
@@ -82,6 +88,7 @@ impl Repair {
     pub(super) fn new(
         front: Arc<Front>,
         counts: Report<RepairCounts>,
+        change: Board,
         pace: Arc<Pace>,
         every: Duration,
         beat: Heartbeat,
@@ -89,6 +96,7 @@ impl Repair {
         beat.ok();
         Self {
             counts,
+            change,
             pace,
             every,
             news: front.transport.news(),
@@ -107,7 +115,7 @@ impl Worker for Repair {
 
     async fn work(&mut self) -> WorkerState {
         self.news.mark_unchanged();
-        if self.front.is_learnt() {
+        if self.front.is_learnt() && self.front.ring.stage() != Stage::Joint && !self.change.is_tidying() {
             let counts = self.compare().await;
             self.front.metrics.compared(counts.partitions_differing, counts.strays);
             if counts.keys_repaired + counts.keys_failed + counts.strays > 0 {
@@ -131,6 +139,10 @@ impl Worker for Repair {
 }
 
 impl Repair {
+    fn may_drop(&self) -> bool {
+        self.front.ring.stage() == Stage::Settled
+    }
+
     /// One comparison, and the repair of what differs.
     async fn compare(&self) -> RepairCounts {
         let mut counts = RepairCounts::default();
@@ -162,7 +174,7 @@ impl Repair {
                 .iter()
                 .map(|roots| roots.as_ref()?.get(partition).copied())
                 .collect();
-            let differs = differs(preference, &sums);
+            let differs = differs(preference, &sums, self.may_drop());
             counts.partitions_compared += usize::from(differs.is_some());
             if differs == Some(true) {
                 differing.extend(u16::try_from(partition));
@@ -185,7 +197,7 @@ impl Repair {
                 for leaf in 0..LEAVES_PER_PARTITION {
                     let at = place * LEAVES_PER_PARTITION + leaf;
                     let sums: Vec<Option<u64>> = trees.iter().map(|tree| tree.as_ref()?.get(at).copied()).collect();
-                    if differs(preference, &sums) == Some(true) {
+                    if differs(preference, &sums, self.may_drop()) == Some(true) {
                         differing.extend(u32::try_from(partition * LEAVES_PER_PARTITION + leaf));
                     }
                 }
@@ -199,7 +211,7 @@ impl Repair {
         self.beat.ok();
         let (front, partitions) = (&self.front, &partitions);
         join_all((0..front.transport.len()).map(|node| async move {
-            if front.transport.is_suspected(node) {
+            if front.transport.is_suspected(node) || !front.ring.is_voter(node) {
                 return None;
             }
             let reply = front.transport.hashes(node, partitions.clone()).await.ok()?;
@@ -243,7 +255,7 @@ impl Repair {
         self.beat.ok();
         let front = &self.front;
         join_all((0..front.transport.len()).map(|node| async move {
-            if front.transport.is_suspected(node) {
+            if front.transport.is_suspected(node) || !front.ring.is_voter(node) {
                 return None;
             }
             let list = List::Leaves {
@@ -259,14 +271,14 @@ impl Repair {
     /// Repairs one key; `None` when there is nothing to repair, else whether that went well, and how many strays are left.
     async fn repair(&self, key: Key, listed: Vec<Ballot>, answered: &[bool]) -> Option<(bool, usize)> {
         let preference = Arc::clone(self.front.ring.preference(&key));
-        if !preference.nodes.iter().all(|node| answered[*node]) {
+        if !preference.voters().iter().all(|node| answered[*node]) {
             return None;
         }
         let Finding {
             homes_differ,
             spares,
             strays,
-        } = judge(&preference, &listed);
+        } = judge(&preference, &listed, self.may_drop());
         if !homes_differ && spares.is_empty() && strays.is_empty() {
             return None;
         }
@@ -274,7 +286,7 @@ impl Repair {
         // The pages were read at different times. A key that has changed since is being written, and needs no repair.
         let held = self.read(&key, &preference).await?;
         let moved = |(node, held): (&usize, &Held)| held.accepted != listed[*node];
-        if preference.nodes.iter().zip(&held).any(moved) {
+        if preference.voters().iter().zip(&held).any(moved) {
             return None;
         }
         let mut well = true;
@@ -319,9 +331,9 @@ impl Repair {
         maintenance::ask(&self.front, node, key, Request::Forget { ballot }).await == Some(Reply::Forgotten)
     }
 
-    /// What each node of a list holds of a key, by rank; `None` when one does not answer.
+    /// What each voter of a list holds of a key, by rank; `None` when one does not answer.
     async fn read(&self, key: &Key, preference: &Preference) -> Option<Vec<Held>> {
-        let reads = preference.nodes.iter().map(|node| async {
+        let reads = preference.voters().iter().map(|node| async {
             match maintenance::ask(&self.front, *node, key, Request::Read).await {
                 Some(Reply::Holds(held)) => Some(held),
                 _ => None,

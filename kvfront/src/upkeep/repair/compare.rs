@@ -1,4 +1,6 @@
 //! The expected state of replicas, as pure functions: all homes agree, and all other nodes hold nothing.
+//!
+//! Unless nodes `may_drop` records, what the others hold is left alone.
 
 use register::Ballot;
 
@@ -6,14 +8,14 @@ use crate::ring::Preference;
 
 /// Whether the nodes' sums (by node) over the same keys of one partition are not as they should be; `None` when a node of the list is
 /// missing.
-pub(super) fn differs(preference: &Preference, sums: &[Option<u64>]) -> Option<bool> {
-    let of_list: Option<Vec<u64>> = preference.nodes.iter().map(|&node| sums[node]).collect();
+pub(super) fn differs(preference: &Preference, sums: &[Option<u64>], may_drop: bool) -> Option<bool> {
+    let of_list: Option<Vec<u64>> = preference.voters().iter().map(|&node| sums[node]).collect();
     let (homes, spares) = of_list.as_ref()?.split_at(preference.homes());
     let homes_differ = homes.windows(2).any(|pair| pair[0] != pair[1]);
     let strangers = sums.iter().enumerate();
     let strangers = strangers.filter(|(node, _)| preference.rank_of(*node).is_none());
     let strays = strangers.filter_map(|(_, sum)| *sum).any(|sum| sum != 0);
-    Some(homes_differ || spares.iter().any(|sum| *sum != 0) || strays)
+    Some(homes_differ || may_drop && (spares.iter().any(|sum| *sum != 0) || strays))
 }
 
 /// What is wrong with one key's replicas.
@@ -28,9 +30,9 @@ pub(super) struct Finding {
 }
 
 /// Judges the ballots that the nodes (by number) hold of a key; zero for nothing.
-pub(super) fn judge(preference: &Preference, accepted: &[Ballot]) -> Finding {
+pub(super) fn judge(preference: &Preference, accepted: &[Ballot], may_drop: bool) -> Finding {
     let (homes, spares) = preference.nodes.split_at(preference.homes());
-    let holds = |node: usize| !accepted[node].is_zero();
+    let holds = |node: usize| may_drop && !accepted[node].is_zero();
     Finding {
         homes_differ: homes.windows(2).any(|pair| accepted[pair[0]] != accepted[pair[1]]),
         spares: (preference.homes()..)
@@ -63,7 +65,7 @@ mod tests {
 
     #[test]
     fn homes_are_alike_and_nobody_else_holds_anything() {
-        let differs = |sums: [Option<u64>; 4]| differs(&preference(), &sums);
+        let differs = |sums: [Option<u64>; 4]| differs(&preference(), &sums, true);
         assert_eq!(differs([Some(7), Some(0), Some(7), Some(0)]), Some(false));
         assert_eq!(differs([Some(7), Some(0), Some(8), Some(0)]), Some(true), "homes");
         assert_eq!(differs([Some(7), Some(0), Some(7), Some(7)]), Some(true), "a spare");
@@ -77,6 +79,15 @@ mod tests {
     }
 
     #[test]
+    fn only_the_homes_count_while_nothing_may_be_dropped() {
+        let differs = |sums: [u64; 4]| differs(&preference(), &sums.map(Some), false);
+        assert_eq!(
+            (differs([7, 7, 7, 7]), differs([7, 0, 8, 0])),
+            (Some(false), Some(true))
+        );
+    }
+
+    #[test]
     fn a_key_is_judged_by_its_list() {
         let ballot = |n| Ballot {
             time: HlcTime::from_unix_ms(n),
@@ -84,7 +95,7 @@ mod tests {
         };
         let judge = |held: [u64; 4]| {
             let accepted = held.map(|n| if n == 0 { Ballot::ZERO } else { ballot(n) });
-            judge(&preference(), &accepted)
+            judge(&preference(), &accepted, true)
         };
         let fine = Finding {
             homes_differ: false,

@@ -1,0 +1,159 @@
+//! Works through keys in small, evenly spaced batches, so that a client's request never waits behind much.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use register::Key;
+use service::Heartbeat;
+
+use crate::upkeep::pace::Pace;
+
+/// A batch holds the keys of this much time. It costs each of its nodes one sync of the disk.
+const BATCH_SPAN: Duration = Duration::from_millis(10);
+/// Keys of a batch, at most.
+const BATCH_MAX_KEYS: usize = 64;
+/// Bytes of values that a batch aims at. Sizes are not listed, so they are judged by the batch before.
+const BATCH_BYTES: usize = 256 * 1024;
+/// Batches under way at a time.
+const PARALLEL_BATCHES: usize = 4;
+
+/// What came of some keys.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Tally {
+    /// Keys that were dealt with.
+    pub(super) done: u64,
+    /// Keys that were not.
+    pub(super) failed: u64,
+    /// One of these, and why.
+    failure: Option<String>,
+    /// Bytes of the largest value among them.
+    pub(super) largest_bytes: usize,
+}
+
+impl Tally {
+    pub(super) fn count(&mut self, key: &Key, result: Result<(), String>) {
+        match result {
+            Ok(()) => self.done += 1,
+            Err(why) => {
+                self.failed += 1;
+                // The status is shown to callers who may not read keys.
+                tracing::debug!(?key, why, "a key is left for the next pass");
+                self.failure = Some(why);
+            }
+        }
+    }
+
+    pub(super) fn add(&mut self, other: Self) {
+        self.done += other.done;
+        self.failed += other.failed;
+        self.failure = other.failure.or(self.failure.take());
+        self.largest_bytes = self.largest_bytes.max(other.largest_bytes);
+    }
+
+    /// Says how many keys could not be `verb`, if any.
+    pub(super) fn trouble(&self, verb: &str) -> Option<String> {
+        let why = self.failure.as_ref()?;
+        Some(format!("{} key(s) could not be {verb}: {why}", self.failed))
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Batches {
+    pace: Arc<Pace>,
+    beat: Heartbeat,
+    /// Keys for each turn of the pace.
+    keys_per_turn: u32,
+    /// Keys of the next batch.
+    size: AtomicUsize,
+}
+
+impl Batches {
+    pub(super) const fn new(pace: Arc<Pace>, beat: Heartbeat, keys_per_turn: u32) -> Self {
+        Self {
+            pace,
+            beat,
+            keys_per_turn,
+            size: AtomicUsize::new(1),
+        }
+    }
+
+    /// Gives all items to `work`, at the pace. `None` if `gives_up` says so after a batch.
+    pub(super) async fn run<T, F: Future<Output = Tally>>(
+        &self,
+        items: Vec<T>,
+        work: impl Fn(Vec<T>) -> F,
+        gives_up: impl Fn() -> bool,
+    ) -> Option<Tally> {
+        let (mut items, mut running, mut total) = (items.into_iter(), FuturesUnordered::new(), Tally::default());
+        loop {
+            while running.len() < PARALLEL_BATCHES && items.len() > 0 {
+                let batch: Vec<T> = items.by_ref().take(self.size.load(Ordering::Relaxed)).collect();
+                let keys = u32::try_from(batch.len()).unwrap_or(u32::MAX);
+                let turn = self.pace.share(keys, self.keys_per_turn, &self.beat);
+                let batch = work(batch);
+                running.push(async move {
+                    turn.await;
+                    batch.await
+                });
+            }
+            let Some(tally) = running.next().await else {
+                return Some(total);
+            };
+            self.resize(tally.largest_bytes);
+            total.add(tally);
+            if gives_up() {
+                return None;
+            }
+        }
+    }
+
+    fn resize(&self, largest_bytes: usize) {
+        let by_time = self
+            .pace
+            .turns_in(BATCH_SPAN)
+            .saturating_mul(self.keys_per_turn as usize);
+        let by_bytes = BATCH_BYTES / largest_bytes.max(1);
+        let doubled = 2 * self.size.load(Ordering::Relaxed);
+        let size = doubled.min(by_time).min(by_bytes).clamp(1, BATCH_MAX_KEYS);
+        self.size.store(size, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use service::{Shutdown, Tasks};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    /// The sizes of the batches for 2,000 keys at 2,000 a second, and how long they took.
+    async fn sizes(value_bytes: usize) -> (Vec<usize>, Duration) {
+        let beat = Tasks::new(Shutdown::new()).check("change", Duration::from_secs(60));
+        let batches = Batches::new(Arc::new(Pace::new(2_000)), beat, 1);
+        let (sizes, started) = (Mutex::new(Vec::new()), Instant::now());
+        let work = |batch: Vec<u32>| {
+            sizes.lock().unwrap().push(batch.len());
+            std::future::ready(Tally {
+                largest_bytes: value_bytes,
+                ..Tally::default()
+            })
+        };
+        batches.run((0..2_000).collect(), work, || false).await.unwrap();
+        (sizes.into_inner().unwrap(), started.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_keep_the_pace_and_are_small_in_time_and_in_bytes() {
+        for (value_bytes, largest) in [(256, 20), (100_000, 2), (1 << 20, 1)] {
+            let (sizes, took) = sizes(value_bytes).await;
+            assert_eq!(sizes.iter().sum::<usize>(), 2_000);
+            assert_eq!(sizes.iter().max(), Some(&largest));
+            assert!((950..=1_050).contains(&took.as_millis()), "{took:?}");
+        }
+    }
+}

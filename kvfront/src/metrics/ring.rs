@@ -1,0 +1,68 @@
+//! The gauges of the ring and of its change.
+
+use prometheus_client::metrics::gauge::Gauge;
+use register::ring::{Document, Stage};
+use service::metrics::Metrics;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct RingMetrics {
+    number: Gauge,
+    phase: Gauge,
+    changing: Gauge,
+    may_be_missing: Gauge,
+    keys_copied: Gauge,
+    keys_left: Gauge,
+    tidying: Gauge,
+}
+
+impl RingMetrics {
+    pub(super) fn new(metrics: &Metrics) -> Self {
+        Self {
+            number: metrics.register("ring_number", "The number of the ring's document", Gauge::default()),
+            phase: metrics.register("ring_phase", "0 settled, 1 copying, 2 joint", Gauge::default()),
+            changing: metrics.register("ring_changing", "1 while the ring changes", Gauge::default()),
+            may_be_missing: metrics.register(
+                "ring_may_be_missing",
+                "Nodes of the settled ring that may be away while every key has a quorum",
+                Gauge::default(),
+            ),
+            keys_copied: metrics.register(
+                "ring_keys_copied",
+                "Keys that the present change has brought to their new homes",
+                Gauge::default(),
+            ),
+            keys_left: metrics.register(
+                "ring_keys_left",
+                "Keys that the present change has yet to copy, as estimated",
+                Gauge::default(),
+            ),
+            tidying: metrics.register(
+                "ring_tidying",
+                "1 while copies that the last change left over are being dropped",
+                Gauge::default(),
+            ),
+        }
+    }
+
+    pub(crate) fn document(&self, document: &Document) {
+        set(&self.number, document.number);
+        self.phase.set(match document.stage() {
+            Stage::Settled => 0,
+            Stage::Copying => 1,
+            Stage::Joint => 2,
+        });
+        self.changing.set(i64::from(document.next_ring().is_some()));
+        set(&self.may_be_missing, document.ring.may_be_missing() as u64);
+    }
+
+    pub(crate) fn progress(&self, keys_copied: u64, keys_left: u64, tidying: bool) {
+        set(&self.keys_copied, keys_copied);
+        set(&self.keys_left, keys_left);
+        self.tidying.set(i64::from(tidying));
+    }
+}
+
+fn set(gauge: &Gauge, value: u64) {
+    gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
+}
