@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kv_api::{RingPhase, RingStatus};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -17,7 +18,7 @@ const DOWN_AFTER_MS: u64 = 3_000;
 pub(crate) struct Cluster {
     pub(crate) engine: EngineName,
     pub(crate) status: Phase,
-    /// The number of nodes.
+    /// The number of nodes; during a change, those of both rings.
     pub(crate) backends: usize,
     /// The number of nodes that respond.
     pub(crate) up: usize,
@@ -47,6 +48,13 @@ pub(crate) struct OwnEngine {
     pub(crate) collection: CollectionCounts,
     pub(crate) repair: RepairCounts,
     pub(crate) ring: RingSize,
+    /// How far a change of the ring has come.
+    pub(crate) phase: RingPhase,
+    pub(crate) change: RingStatus,
+    /// During a change: `quorum` in the next ring.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "usize")]
+    pub(crate) next_quorum: Option<usize>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -56,6 +64,10 @@ pub(crate) struct RingSize {
     pub(crate) vnodes_per_node: usize,
     /// Nodes in a key's preference list: its homes, then spares.
     pub(crate) list: usize,
+    /// During a change: the same in the next ring.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "usize")]
+    pub(crate) next_list: Option<usize>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -85,7 +97,7 @@ pub(crate) enum Member {
 /// A kvstore.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Node {
-    /// Its name in `BACKENDS`, or else its URL.
+    /// Its name in the ring, or else its URL.
     pub(crate) name: String,
     pub(crate) url: String,
     /// False while it is suspected or down.
@@ -117,7 +129,7 @@ pub(crate) struct Node {
     pub(crate) hints_waiting: Option<usize>,
     /// Messages of this kvfront that wait to be sent to it.
     pub(crate) queued: usize,
-    /// Partitions that it is a home of.
+    /// Partitions that it is a home of in the settled ring.
     pub(crate) home_partitions: usize,
 }
 

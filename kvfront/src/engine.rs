@@ -70,7 +70,7 @@ impl Engine {
         let fronts = Fronts::new(Arc::new(front), config.has_tls());
         Ok(Self::Nodes {
             upkeep: Upkeep::start(&fronts, config, tasks),
-            hub: Hub::start(fronts.current(), tasks),
+            hub: Hub::start(Arc::clone(&fronts), tasks),
             fronts,
         })
     }
@@ -150,14 +150,14 @@ impl Engine {
     /// One page of items: a [`kv_api::ScanAnswer`] as JSON.
     pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
         match self {
-            Self::Nodes { fronts, .. } => scan::scan(&fronts.current(), range, limit).await,
+            Self::Nodes { fronts, .. } => scan::scan(fronts, range, limit).await,
             Self::Etcd(etcd) => Box::pin(etcd.scan(range, limit)).await,
         }
     }
 
     pub(crate) async fn export(&self, range: ScanRange) -> Result<ExportPage, OpError> {
         match self {
-            Self::Nodes { fronts, .. } => export::page(&fronts.current(), range).await,
+            Self::Nodes { fronts, .. } => export::page(fronts, range).await,
             Self::Etcd(etcd) => Box::pin(etcd.export(range)).await,
         }
     }

@@ -2,23 +2,27 @@
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kv_api::{ExportItem, ExportPage, Item, MAX_SCAN_LIMIT, ScanAnswer, stored_value};
+use register::message::Held;
 use register::{Key, State};
 
 use crate::answers::{Found, OpError};
-use crate::front::{Front, KeyCommand};
+use crate::front::KeyCommand;
+use crate::fronts::Fronts;
 use crate::scan::{self, ScanRange};
 
 /// Keys whose nodes are asked at a time.
 const PARALLEL_KEYS: usize = 256;
 /// How often a key is read again because it changed between reading its value and reading its expiry.
 const REREADS_MAX: usize = 3;
+/// Most ring documents under which a key's nodes are asked in a row.
+const DOCUMENTS_MAX: usize = 8;
 
-pub(crate) async fn page(front: &Front, range: ScanRange) -> Result<ExportPage, OpError> {
-    let page = scan::scan(front, range, MAX_SCAN_LIMIT).await?;
+pub(crate) async fn page(fronts: &Fronts, range: ScanRange) -> Result<ExportPage, OpError> {
+    let page = scan::scan(fronts, range, MAX_SCAN_LIMIT).await?;
     let ScanAnswer { items, next } =
         serde_json::from_slice(&page).map_err(|error| OpError::Internal(error.to_string()))?;
     let items: Vec<_> = stream::iter(items)
-        .map(|item| completed(front, item))
+        .map(|item| completed(fronts, item))
         .buffered(PARALLEL_KEYS)
         .try_collect()
         .await?;
@@ -29,10 +33,10 @@ pub(crate) async fn page(front: &Front, range: ScanRange) -> Result<ExportPage, 
 }
 
 /// The item with its expiry and fence; `None` if it was deleted meanwhile.
-async fn completed(front: &Front, mut item: Item) -> Result<Option<ExportItem>, OpError> {
+async fn completed(fronts: &Fronts, mut item: Item) -> Result<Option<ExportItem>, OpError> {
     let key = Key::data(&item.key);
     for rereads in 0..=REREADS_MAX {
-        let copies = front.copies(&key, |node| !front.transport.is_suspected(node)).await;
+        let copies = copies(fronts, &key).await;
         let states = copies.iter().filter_map(|(_, held)| held.state.as_ref());
         let is_its = |state: &&State| Some(state.version.into()) == item.version;
         // If the key still changes after the last reread, use the expiry of the newest value.
@@ -49,7 +53,7 @@ async fn completed(front: &Front, mut item: Item) -> Result<Option<ExportItem>, 
                 fence,
             }));
         }
-        match front.answer(KeyCommand::get(key.clone())).await?.for_get() {
+        match fronts.current().answer(KeyCommand::get(key.clone())).await?.for_get() {
             Ok(Found { value, version }) => (item.value, item.version) = (stored_value(&value)?, Some(version.into())),
             Err(OpError::NotFound) => return Ok(None),
             Err(error) => return Err(error),
@@ -59,4 +63,22 @@ async fn completed(front: &Front, mut item: Item) -> Result<Option<ExportItem>, 
         "no node of {:?} has answered in time",
         item.key
     )))
+}
+
+/// What the key's voters hold, by node; nothing unless they are a quorum, because fewer may lack its highest fence.
+async fn copies(fronts: &Fronts, key: &Key) -> Vec<(usize, Held)> {
+    for _ in 0..DOCUMENTS_MAX {
+        let front = fronts.current();
+        let preference = front.ring.preference(key);
+        let is_well = |node: usize| !front.transport.is_suspected(node);
+        let asks_all = !preference.is_quorum(is_well);
+        let copies = front.copies(key, |node| asks_all || is_well(node)).await;
+        if preference.is_quorum(|node| copies.iter().any(|(of, _)| *of == node)) {
+            return copies;
+        }
+        if !front.is_outdated() {
+            break;
+        }
+    }
+    Vec::new()
 }

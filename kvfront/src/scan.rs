@@ -12,52 +12,42 @@
 //!   that silently lacks keys is worse than none. A node that does not vote counts as missing, whatever it holds.
 //! - While a node is missing, a record can be overlooked: its home was asked before a hand-over, and its spare after it had dropped the
 //!   record. Dropping raises the spare's floor, so a round counts only when no floor differs from the one known before the round began.
+//! - While the ring changes, a node may hold keys that it does not vote for. Only the voters of a key's lists count. All pages of a round
+//!   are given under one ring document; a round that meets a newer one is asked again under that.
 //!
 //! One node sends the values of a partition: the first of its list that is there. The others send digests, by which copies are compared. A
 //! value is copied once, from the message into the answer.
 
-use futures_util::future::join_all;
+mod round;
+
 use kv_api::{write_json_text, write_open_item};
-use register::hashing::{PARTITIONS, partition_of_text};
-use register::scan::{self, Partitions, ScanRecord, ScanValue};
+use register::hashing::partition_of_text;
+use register::scan::{ScanRecord, ScanValue};
 use register::{Ballot, Key};
 
+use self::round::shown;
+pub(crate) use self::round::{PAGE_MARGIN, ScanRange};
 use crate::answers::{Found, OpError, RegisterAnswer};
 use crate::front::{Front, KeyCommand};
+use crate::fronts::Fronts;
 use crate::ring::Preference;
-use crate::transport::{ScanPage, why_not_voting};
+use crate::transport::ScanPage;
 
 /// Doubtful keys that are read at a time.
 pub(crate) const PARALLEL_READS: usize = 32;
 /// Most rounds in one call. After a long run of deleted keys, the call returns fewer items than requested, and a `next`.
 pub(crate) const ROUNDS_MAX: usize = 16;
-/// Times a range is asked again because a floor rose, or because a node that was to tell values did not answer.
-const PAGE_ROUNDS_MAX: usize = 4;
 /// Bytes of values after which a page of items ends early, with a `next`.
 pub(crate) const ANSWER_MAX_BYTES: usize = 8 << 20;
-/// Records a node is asked for beyond its share, for tombstones and copies among them.
-pub(crate) const PAGE_MARGIN: usize = 16;
-/// How many standard deviations beyond its share: keys are spread by their hashes.
-const PAGE_DEVIATIONS: usize = 3;
 /// Bytes of an item besides its key and value.
 const ITEM_BYTES: usize = 80;
 
-/// What to scan.
-#[derive(Debug, Clone)]
-pub(crate) struct ScanRange {
-    /// Only names that start with this.
-    pub(crate) prefix: String,
-    /// Only names after this one (before it, in reverse).
-    pub(crate) after: Option<String>,
-    /// From the last name to the first.
-    pub(crate) reverse: bool,
-}
-
 /// One page of items: a [`kv_api::ScanAnswer`] as JSON.
-pub(crate) async fn scan(front: &Front, mut range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
+pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
     let mut items = Items::new(limit);
     for _ in 0..ROUNDS_MAX {
-        let pages = stable_pages(front, &range, limit - items.count).await?;
+        let (front, pages) = round::pages(fronts, &range, limit - items.count).await?;
+        let front = &*front;
         let records = records(front, &pages, range.reverse)?;
         let bound = safe_bound(&pages, &records, range.reverse);
         let now_unix_ms = front.clocks.now_unix_ms();
@@ -156,7 +146,7 @@ fn judge<'a>(
     answered: impl Fn(usize) -> bool,
     now_unix_ms: u64,
 ) -> Verdict<'a> {
-    let of_list = copies.iter().filter(|(node, _)| preference.rank_of(*node).is_some());
+    let of_list = copies.iter().filter(|(node, _)| preference.voters().contains(node));
     if of_list.clone().all(|(_, record)| record.digest == 0) {
         // Every quorum includes a home. So the key is absent if all homes answered and none has it.
         let homes = &preference.nodes[..preference.homes()];
@@ -172,10 +162,10 @@ fn judge<'a>(
     else {
         return Verdict::Doubt;
     };
-    let count = of_list.filter(|(_, record)| record.digest == digest).count();
+    let holds_it = |node: usize| copies.iter().any(|(of, record)| *of == node && record.digest == digest);
     let is_expired =
         |told: &ScanValue<'_>| told.value.is_some() && told.expires_at_ms.is_some_and(|at| at <= now_unix_ms);
-    if count < preference.quorum() || is_expired(&told) {
+    if !preference.is_quorum(holds_it) || is_expired(&told) {
         return Verdict::Doubt;
     }
     told.value.map_or(Verdict::Absent, |value| Verdict::Value {
@@ -277,142 +267,6 @@ fn judge_all<'a>(
     judged
 }
 
-/// How many records to request from a node that is a home of `home_partitions` partitions, in order to judge `wanted` keys.
-fn page_limit(home_partitions: usize, wanted: usize) -> usize {
-    // Binomial: each key is one of the node's with the same chance.
-    let share = wanted * home_partitions / PARTITIONS;
-    let deviation = (share * (PARTITIONS - home_partitions) / PARTITIONS).isqrt();
-    (share + PAGE_DEVIATIONS * deviation).min(wanted) + PAGE_MARGIN
-}
-
-/// The pages of one range by node, all from the same round. Missing nodes are `None`; the call fails if there are too many.
-async fn stable_pages(front: &Front, range: &ScanRange, wanted: usize) -> Result<Vec<Option<ScanPage>>, OpError> {
-    let nodes = front.transport.len();
-    let may_be_missing = front.ring.may_be_missing();
-    let homes = front.ring.home_partitions();
-    let mut known_floors: Vec<Option<Ballot>> = (0..nodes).map(|node| front.transport.status(node).0.floor).collect();
-    // By node, why its request failed in an earlier round.
-    let mut failed: Vec<Option<String>> = vec![None; nodes];
-    for _ in 0..PAGE_ROUNDS_MAX {
-        // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose answers do not count. Ask them anyway if too
-        // many nodes are away.
-        let away: Vec<Option<&str>> = (0..nodes).map(|node| why_away(front, node)).collect();
-        let skip = away.iter().flatten().count() <= may_be_missing;
-        let leave_out: Vec<Option<String>> = failed
-            .iter()
-            .zip(away)
-            .map(|(failed, away)| failed.clone().or_else(|| away.filter(|_| skip).map(str::to_owned)))
-            .collect();
-        let all_there = leave_out.iter().all(Option::is_none);
-        let tell = front.ring.first_of(|node| leave_out[node].is_none());
-        let ask = |((node, why_not), tell): ((usize, &Option<String>), Partitions)| {
-            let why_not = why_not.clone();
-            // Where a home is missing, spares may have any share.
-            let share = if all_there { homes[node] } else { PARTITIONS };
-            async move {
-                match why_not {
-                    Some(why) => Err(why),
-                    None => page(front, node, range, tell, page_limit(share, wanted)).await,
-                }
-            }
-        };
-        let pages = join_all(leave_out.iter().enumerate().zip(tell).map(ask)).await;
-        let missing = pages.iter().filter(|page| page.is_err()).count();
-        if missing > may_be_missing {
-            return Err(too_few(front, &pages));
-        }
-        let mut lacks_values = false;
-        for (node, page) in pages.iter().enumerate() {
-            if let Err(why) = page
-                && leave_out[node].is_none()
-            {
-                // Another node has to send the values that this one was asked for.
-                failed[node] = Some(why.clone());
-                lacks_values = true;
-            }
-        }
-        let pages: Vec<Option<ScanPage>> = pages.into_iter().map(Result::ok).collect();
-        let floors: Vec<Option<Ballot>> = pages
-            .iter()
-            .map(|page| page.as_ref().map(|page| page.head.floor))
-            .collect();
-        let still = floors
-            .iter()
-            .zip(&known_floors)
-            .all(|(now, known)| now.is_none() || now == known);
-        if missing == 0 || still && !lacks_values {
-            return Ok(pages);
-        }
-        known_floors = floors;
-    }
-    let silent = (0..nodes)
-        .filter(|&node| front.transport.is_suspected(node))
-        .map(|node| shown(front, node))
-        .collect();
-    let reason = "while a node is missing, others keep moving records to their homes; try again".to_owned();
-    let answered = nodes - may_be_missing;
-    Err(OpError::Unavailable {
-        answered,
-        needed: answered,
-        of: nodes,
-        silent,
-        reason,
-    })
-}
-
-/// Why a node is not expected to answer with anything that counts, if it is not.
-fn why_away(front: &Front, node: usize) -> Option<&'static str> {
-    if front.transport.is_suspected(node) {
-        return Some("suspected to be away");
-    }
-    front.transport.status(node).0.standing.and_then(why_not_voting)
-}
-
-async fn page(
-    front: &Front,
-    node: usize,
-    range: &ScanRange,
-    tell: Partitions,
-    limit: usize,
-) -> Result<ScanPage, String> {
-    let text = |name: &str| Key::data(name).as_text().to_owned();
-    let range = scan::ScanRange {
-        prefix: text(&range.prefix),
-        after: range.after.as_deref().map(text),
-        reverse: range.reverse,
-        tell,
-    };
-    let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-    let page = front.transport.scan(node, range, limit).await.map_err(|e| e.reason)?;
-    // The records of a node that does not vote prove nothing.
-    why_not_voting(page.head.standing).map_or(Ok(page), |why| Err(why.to_owned()))
-}
-
-fn too_few(front: &Front, pages: &[Result<ScanPage, String>]) -> OpError {
-    let nodes = pages.len();
-    let failed: Vec<_> = pages
-        .iter()
-        .enumerate()
-        .filter_map(|(node, page)| page.as_ref().err().map(|e| (node, e)))
-        .collect();
-    let reason = failed
-        .iter()
-        .map(|(node, e)| format!("{}: {e}", shown(front, *node)))
-        .collect::<Vec<_>>()
-        .join("; ");
-    OpError::Unavailable {
-        answered: nodes - failed.len(),
-        needed: nodes - front.ring.may_be_missing(),
-        of: nodes,
-        silent: failed.iter().map(|(node, _)| shown(front, *node)).collect(),
-        reason,
-    }
-}
-
-fn shown(front: &Front, node: usize) -> String {
-    front.ring.backends()[node].to_string()
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -420,8 +274,8 @@ mod tests {
     use register::scan::{BallotBytes, ScanRecord, ScanValue};
     use register::{Ballot, HlcTime};
 
-    use super::{Items, KeyCopy, Verdict, judge, judge_all, page_limit, safe_bound};
-    use crate::ring::{PARTITIONS, Preference};
+    use super::{Items, KeyCopy, Verdict, judge, judge_all, safe_bound};
+    use crate::ring::Preference;
     use crate::transport::ScanPage;
 
     fn ballot(n: u64) -> Ballot {
@@ -559,6 +413,22 @@ mod tests {
         );
     }
 
+    #[test]
+    fn while_the_ring_changes_only_voters_count_and_each_list_needs_a_majority() {
+        let list = |nodes| register::lists::List { nodes, homes: 2 };
+        let (old, new) = (list(&[0, 1, 2]), list(&[0, 3, 4]));
+        let is_value = |(lists, nodes): (register::Lists, Vec<usize>), holders: &[usize]| {
+            let names = Vec::new();
+            let copies: Vec<_> = holders.iter().map(|&node| (node, told(5, Some("1"), None))).collect();
+            let verdict = judge(&Preference { nodes, names, lists }, &copies, |_| true, 0);
+            matches!(verdict, Verdict::Value { .. })
+        };
+        let (copying, joint) = (register::Lists::copying(old, new), register::Lists::joint(old, new));
+        assert!(is_value(copying.clone(), &[0, 1]) && !is_value(copying, &[0, 3, 4]));
+        assert!(!is_value(joint.clone(), &[0, 1, 2]) && !is_value(joint.clone(), &[0, 3, 4]));
+        assert!(is_value(joint, &[0, 1, 3]));
+    }
+
     /// A page of these keys, all of them held alike.
     fn page(keys: &'static [&'static str], end: bool) -> ScanPage {
         let records: Vec<_> = keys.iter().map(|key| ScanRecord { key, ..nothing() }).collect();
@@ -626,12 +496,5 @@ mod tests {
                 "{keys:?} {reverse}"
             );
         }
-    }
-
-    #[test]
-    fn a_node_is_asked_for_its_share_and_some() {
-        assert_eq!(page_limit(PARTITIONS, 100), 100 + 16);
-        assert_eq!(page_limit(PARTITIONS / 2, 1_000), 500 + 3 * 15 + 16);
-        assert_eq!(page_limit(PARTITIONS / 2, 1), 16);
     }
 }

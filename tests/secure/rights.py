@@ -29,7 +29,8 @@ TABLES = {
         (r"POST /chaos/x/x", "operator"),
     ],
     "kvfront": [
-        (r"GET /(cluster|ring)", STAFF),
+        (r"GET /(cluster|ring|ring/change)", STAFF),
+        (r"PUT /ring|DELETE /ring/change", ""),
         (r"(GET|PUT|DELETE) /kv/(cas|batch)|GET /export", ""),
         (r"\w+ /kv/", "kv drone"),  # refused as an empty key
         (r"\w+ /(kv|kv/.+|lock/.+|explain/x|watch)", "kv"),

@@ -1,14 +1,17 @@
 //! `/health`, `/cluster` and `/ring`: what people and dashboards look at.
 
 use axum::extract::State;
+use register::lists::List;
+use register::ring::Layout;
 use schemars::JsonSchema;
 use serde::Serialize;
 use service::http::{ApiError, Json};
 
+use super::ring_change;
 use super::state::Api;
 use crate::cluster_report::{Cluster, EngineName, Member, Node, OwnEngine, Phase, RingSize};
 use crate::engine::Engine;
-use crate::ring::{PARTITIONS, VNODES_PER_NODE};
+use crate::ring::{PARTITIONS, VNODES_PER_NODE, quorum_of};
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Health {
@@ -20,7 +23,7 @@ pub(super) struct Health {
     rf: usize,
 }
 
-/// The nodes of each partition. They change only with `BACKENDS` and `RF`.
+/// The nodes of each partition in the settled ring.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Ring {
     /// Identifies the ring. kvfronts and nodes of different rings reject each other.
@@ -30,8 +33,20 @@ pub(super) struct Ring {
     vnodes_per_node: usize,
     /// Copies of each key.
     rf: usize,
-    /// The names of the nodes.
+    /// The names of the nodes; during a change, those of both rings.
     nodes: Vec<String>,
+    ranges: Vec<Range>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "NextRing")]
+    next: Option<NextRing>,
+}
+
+/// During a change: the ring that it leads to.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(inline)]
+struct NextRing {
+    /// Copies of each key.
+    rf: usize,
     ranges: Vec<Range>,
 }
 
@@ -57,6 +72,8 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         Engine::Nodes { fronts, upkeep, .. } => (fronts.current(), upkeep),
         Engine::Etcd(etcd) => return Json(etcd.report()),
     };
+    let change = ring_change::status(&front, upkeep.progress(&front));
+    let next_list = front.ring.document().next_ring().map(Layout::list_len);
     let upkeep = upkeep.of(&front);
     let (ring, home_partitions) = (&front.ring, front.ring.home_partitions());
     let (members, hints) = (upkeep.members.snapshot(), upkeep.hints.snapshot());
@@ -112,16 +129,20 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 partitions: PARTITIONS,
                 vnodes_per_node: VNODES_PER_NODE,
                 list: ring.list_len(),
+                next_list,
             },
+            phase: change.phase,
+            change,
+            next_quorum: next_list.map(quorum_of),
         }),
     })
 }
 
 pub(super) async fn ring(State(api): State<Api>) -> Result<Json<Ring>, ApiError> {
     let ring = &api.front()?.ring;
-    let ranges = ring.ranges().into_iter().map(|(from, list)| Range {
-        from,
-        nodes: list.nodes.clone(),
+    let next = ring.document().next_ring().map(|next| NextRing {
+        rf: next.rf,
+        ranges: ranges((0..PARTITIONS).filter_map(|partition| ring.next_list(partition))),
     });
     Ok(Json(Ring {
         epoch: format!("{:016x}", ring.epoch().0),
@@ -129,6 +150,19 @@ pub(super) async fn ring(State(api): State<Api>) -> Result<Json<Ring>, ApiError>
         vnodes_per_node: VNODES_PER_NODE,
         rf: ring.rf(),
         nodes: ring.backends().iter().map(|backend| backend.name.to_string()).collect(),
-        ranges: ranges.collect(),
+        ranges: ranges((0..PARTITIONS).map(|partition| ring.settled_list(partition))),
+        next,
     }))
+}
+
+/// Runs of partitions with the same list.
+fn ranges<'a>(lists: impl Iterator<Item = List<'a, usize>>) -> Vec<Range> {
+    let mut ranges: Vec<Range> = Vec::new();
+    for (from, list) in lists.enumerate() {
+        if ranges.last().is_none_or(|last| last.nodes != list.nodes) {
+            let nodes = list.nodes.to_vec();
+            ranges.push(Range { from, nodes });
+        }
+    }
+    ranges
 }

@@ -7,7 +7,7 @@ use crate::answers::OpError;
 use crate::front::NotStarted;
 
 /// Seconds after which a 503 suggests to try again.
-const RETRY_AFTER_SEC: u64 = 1;
+pub(super) const RETRY_AFTER_SEC: u64 = 1;
 
 impl From<OpError> for ApiError {
     fn from(error: OpError) -> Self {

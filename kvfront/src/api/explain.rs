@@ -4,8 +4,9 @@
 
 use axum::extract::State;
 use futures_util::future::join_all;
-use kv_api::{RawValue, Version};
+use kv_api::{RawValue, RingPhase, Version};
 use register::hashing::partition_of;
+use register::lists;
 use register::message::{List, PageRecord};
 use register::{Ballot, Key};
 use schemars::JsonSchema;
@@ -19,6 +20,7 @@ use super::rights::{self, Action};
 use super::state::Api;
 use crate::cluster_report::NodeState;
 use crate::front::Front;
+use crate::ring::quorum_of;
 
 #[derive(Debug, Deserialize, JsonSchema)]
 pub(super) struct ExplainQuery {
@@ -36,11 +38,17 @@ pub(super) struct Explained {
     /// How many of the first nodes are homes; the others are spares.
     homes: usize,
     quorum: usize,
+    /// How far a change of the ring has come.
+    phase: RingPhase,
+    /// During a change: `quorum` in the next ring.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "usize")]
+    next_quorum: Option<usize>,
     /// The newest version that was found.
     version: Option<Version>,
     /// How many nodes hold it.
     copies: usize,
-    /// In the order of the preference list.
+    /// In the order of the settled ring's preference list; then those that only the next ring's list has.
     nodes: Vec<NodeCopy>,
 }
 
@@ -51,6 +59,8 @@ struct NodeCopy {
     name: String,
     url: String,
     role: Role,
+    /// Its role in the next ring; null if it has none there, or no change is under way.
+    next_role: Option<Role>,
     state: NodeState,
     has: Held,
     version: Option<Version>,
@@ -81,6 +91,15 @@ enum Role {
     Home,
     /// Keeps what a home misses.
     Spare,
+    /// It is only in the next ring's list.
+    Joining,
+}
+
+impl Role {
+    fn of(node: usize, list: lists::List<'_, usize>) -> Option<Self> {
+        let rank = list.nodes.iter().position(|&listed| listed == node)?;
+        Some(if rank < list.homes { Self::Home } else { Self::Spare })
+    }
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -105,14 +124,14 @@ pub(super) async fn explain(
     let front = &api.front()?;
     let _permit = front.admit(1).await.map_err(|e| not_started(&e))?;
     let key = Key::data(&name);
-    let preference = front.ring.preference(&key);
-    let asked = preference.nodes.iter().enumerate().map(|(rank, &node)| {
-        let role = if rank < preference.homes() {
-            Role::Home
-        } else {
-            Role::Spare
-        };
-        copy_of(front, &key, node, role, query.values)
+    let partition = partition_of(&key);
+    let (settled, next) = (front.ring.settled_list(partition), front.ring.next_list(partition));
+    let next_nodes = next.iter().flat_map(|next| next.nodes);
+    let joining = next_nodes.filter(|node| !settled.nodes.contains(node));
+    let asked = settled.nodes.iter().chain(joining).map(|&node| {
+        let role = Role::of(node, settled).unwrap_or(Role::Joining);
+        let next_role = next.and_then(|next| Role::of(node, next));
+        copy_of(front, &key, node, (role, next_role), query.values)
     });
     let mut nodes = join_all(asked).await;
     let newest = nodes.iter().filter_map(|copy| copy.ballot).max();
@@ -126,10 +145,12 @@ pub(super) async fn explain(
         }
     }
     Ok(Json(Explained {
-        partition: partition_of(&key),
+        partition,
         epoch: format!("{:016x}", front.ring.epoch().0),
-        homes: preference.homes(),
-        quorum: preference.quorum(),
+        homes: settled.homes,
+        quorum: quorum_of(settled.nodes.len()),
+        phase: front.ring.stage().into(),
+        next_quorum: next.map(|next| quorum_of(next.nodes.len())),
         version: newest.map(Version::from),
         copies: nodes.iter().filter(|copy| copy.has == Held::Newest).count(),
         key: name,
@@ -138,12 +159,19 @@ pub(super) async fn explain(
 }
 
 /// Asks one node.
-async fn copy_of(front: &Front, key: &Key, node: usize, role: Role, with_value: bool) -> NodeCopy {
+async fn copy_of(
+    front: &Front,
+    key: &Key,
+    node: usize,
+    (role, next_role): (Role, Option<Role>),
+    with_value: bool,
+) -> NodeCopy {
     let backend = &front.ring.backends()[node];
     let mut copy = NodeCopy {
         name: backend.name.to_string(),
         url: backend.url.to_string(),
         role,
+        next_role,
         state: NodeState::Down,
         has: Held::Absent,
         version: None,

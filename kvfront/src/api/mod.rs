@@ -11,6 +11,7 @@ mod lock;
 mod overload;
 mod request_headers;
 mod rights;
+mod ring_change;
 mod routes;
 mod state;
 mod watch;

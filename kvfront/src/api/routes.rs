@@ -6,8 +6,8 @@ use axum::http::Method;
 use axum::middleware::from_fn_with_state;
 use kv_api::schema::{Attempt, RequestId};
 use kv_api::{
-    BatchAnswer, ExportQuery, Item, PutAnswer, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, ScanAnswer, WatchChange,
-    WatchGap,
+    BatchAnswer, ExportQuery, Item, PutAnswer, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RingStatus, ScanAnswer,
+    WatchChange, WatchGap,
 };
 use service::Tasks;
 use service::auth::Right;
@@ -19,7 +19,7 @@ use service::traces::Tracer;
 
 use super::batch::{self, BATCH_BODY_MAX_BYTES};
 use super::state::Api;
-use super::{admin, explain, kv, lock, overload, watch};
+use super::{admin, explain, kv, lock, overload, ring_change, watch};
 use crate::watch::MAX_WATCHERS;
 
 const DOCUMENT: &str = include_str!("../../../docs/kv-openapi.json");
@@ -141,12 +141,27 @@ fn locks() -> [Route<Api>; 3] {
     ]
 }
 
-fn cluster() -> [Route<Api>; 3] {
+fn cluster() -> [Route<Api>; 6] {
     [
         get("/cluster", Right::View, admin::cluster).doc("getCluster", "Get the state of the nodes"),
         get("/ring", Right::View, admin::ring)
             .doc("getRing", "Get the nodes of each partition")
             .errors(&[404]),
+        put("/ring", Right::Admin, ring_change::begin)
+            .doc(
+                "changeRing",
+                "Add, remove or replace nodes, or change the number of copies",
+            )
+            .description("A node that `nodes` does not list leaves. A rejected request changes nothing.")
+            .response::<RingStatus>(202, "The change has begun, or was under way already")
+            .errors(&[404, 409]),
+        get("/ring/change", Right::View, ring_change::show)
+            .doc("getRingChange", "Get the ring and the progress of its change")
+            .errors(&[404]),
+        delete("/ring/change", Right::Admin, ring_change::abandon)
+            .doc("abandonRingChange", "Abandon the change that is under way")
+            .response::<RingStatus>(202, "The old ring stays")
+            .errors(&[404, 409, 422]),
         get("/explain/{*key}", Right::Kv, explain::explain)
             .doc("explainKey", "Show each node's copy of a key")
             .description("This is not a quorum read: a version that fewer than `quorum` nodes hold may be discarded.")
@@ -210,11 +225,12 @@ mod tests {
             errors: &[],
         };
         let front = front_of(&[empty_node().await, empty_node().await], 2).await;
+        let fronts = crate::fronts::Fronts::new(Arc::clone(&front), false);
         let ops = Arc::new(Ops {
             engine: Engine::Nodes {
-                hub: Hub::start(Arc::clone(&front), &Tasks::new(Shutdown::new())),
+                hub: Hub::start(Arc::clone(&fronts), &Tasks::new(Shutdown::new())),
                 upkeep: Arc::new(Upkeep::new(&front.ring)),
-                fronts: crate::fronts::Fronts::new(front, false),
+                fronts,
             },
             default_consistency: Consistency::Quorum,
             max_value_bytes: kv_api::MAX_VALUE_BYTES,

@@ -8,7 +8,9 @@ use super::errors;
 use crate::answers::OpError;
 use crate::engine::Engine;
 use crate::front::Front;
+use crate::fronts::Fronts;
 use crate::ops::Ops;
+use crate::upkeep::Upkeep;
 
 /// What the handlers share.
 #[derive(Debug, Clone)]
@@ -19,8 +21,13 @@ pub(crate) struct Api {
 impl Api {
     /// For the calls that only our own nodes have.
     pub(super) fn front(&self) -> Result<Arc<Front>, ApiError> {
+        Ok(self.nodes()?.0.current())
+    }
+
+    /// Likewise, for those that outlast a ring document.
+    pub(super) fn nodes(&self) -> Result<(&Arc<Fronts>, &Upkeep), ApiError> {
         match &self.ops.engine {
-            Engine::Nodes { fronts, .. } => Ok(fronts.current()),
+            Engine::Nodes { fronts, upkeep, .. } => Ok((fronts, upkeep)),
             Engine::Etcd(_) => Err(ApiError::not_found(
                 "this kvfront runs on etcd, which has no ring: every member holds every key",
             )),

@@ -2,6 +2,7 @@
 //!
 //! | module | job |
 //! | --- | --- |
+//! | [`request`] | begins or abandons a change, once its [`layout`] is valid and a [`probe`] of the nodes finds no [`rejection`] |
 //! | [`mover`] | the worker: follows the change, and drives it while this kvfront holds the [`lease`] |
 //! | [`copying`] | fills the future homes, then proposes the joint document |
 //! | [`joint`] | looks at every list that changes, then proposes the next ring; goes back to copying if that ring is not well |
@@ -17,14 +18,20 @@ mod copying;
 mod driving;
 mod estimate;
 mod joint;
+mod layout;
 mod lease;
 mod listing;
 mod mover;
 mod needs;
 mod nodes;
+mod probe;
 mod progress;
+mod rejection;
+pub(crate) mod request;
 mod tidying;
 mod trees;
 
 pub(crate) use self::mover::Mover;
+pub(crate) use self::nodes::role;
 pub(crate) use self::progress::{Board, Progress};
+pub(crate) use self::rejection::Rejection;

@@ -21,7 +21,7 @@ const MIN_PATIENCE: Duration = Duration::from_secs(3);
 const MAX_PATIENCE: Duration = Duration::from_secs(60);
 
 /// What the document means for a node.
-pub(super) fn role(ring: &Ring, node: usize) -> NodeRole {
+pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
     if !ring.is_in_settled(node) {
         NodeRole::Joining
     } else if ring.stage() != Stage::Settled && !ring.is_in_next(node) {

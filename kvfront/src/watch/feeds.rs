@@ -3,22 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::hashing::stable_hash;
 use service::Shutdown;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::position::{Cursor, Position};
+use super::position::{Cursor, Position, RingMark};
+use super::ring_view::RingView;
 use super::tail::Tail;
 use crate::front::Front;
 
 /// How long a new watcher waits to hear of all nodes.
 const FIRST_WORD_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// One [`Tail`] a node, and what watchers need to read them.
+/// One [`Tail`] for each node of one ring document, and what watchers need to read them.
 #[derive(Debug)]
 pub(super) struct Feeds {
     pub(super) front: Arc<Front>,
+    pub(super) ring: RingView,
     pub(super) tails: Vec<Tail>,
     /// Changes whenever a tail has grown.
     pub(super) moved: watch::Sender<()>,
@@ -32,10 +33,20 @@ impl Feeds {
     pub(super) fn new(front: Arc<Front>) -> Self {
         Self {
             tails: (0..front.transport.len()).map(|_| Tail::default()).collect(),
+            ring: RingView::of(front.ring.document()),
             front,
             moved: watch::Sender::new(()),
             started: Instant::now(),
             stop: Shutdown::new(),
+        }
+    }
+
+    /// The feeds under a later document, with the same clock and stop.
+    pub(super) fn successor(&self, front: Arc<Front>) -> Self {
+        Self {
+            started: self.started,
+            stop: self.stop.clone(),
+            ..Self::new(front)
         }
     }
 
@@ -51,7 +62,7 @@ impl Feeds {
         let newest = self.front.clocks.tick();
         let mut moved = self.moved.subscribe();
         let all_known = async {
-            while self.tails.iter().any(|tail| tail.end().is_none()) {
+            while (0..self.tails.len()).any(|node| !self.ring.is_learner(node) && self.tails[node].end().is_none()) {
                 if moved.changed().await.is_err() {
                     return;
                 }
@@ -59,10 +70,22 @@ impl Feeds {
         };
         // For a node that is away, start at its last known position.
         let _ = timeout(FIRST_WORD_TIMEOUT, all_known).await;
-        let cursors = (0..self.tails.len()).filter_map(|node| self.end(node).map(|end| (self.name_hash(node), end)));
+        let cursors_of = |is_member: bool| {
+            let nodes = self.ring.nodes.iter().enumerate();
+            let nodes = nodes.filter(move |(_, view)| view.is_member == is_member);
+            nodes.filter_map(|(node, view)| Some((view.name_hash, self.end(node)?)))
+        };
+        let mut cursors: Vec<_> = cursors_of(true).collect();
+        let mark = RingMark {
+            number: self.ring.number,
+            members: cursors.len(),
+            cover: self.ring.cover(),
+        };
+        cursors.extend(cursors_of(false));
         Position {
             newest,
-            cursors: cursors.collect(),
+            cursors,
+            ring: Some(mark),
             ..Position::default()
         }
     }
@@ -74,10 +97,6 @@ impl Feeds {
             let (incarnation, commit) = status.incarnation.zip(status.commit)?;
             Some(Cursor { incarnation, commit })
         })
-    }
-
-    pub(super) fn name_hash(&self, node: usize) -> u64 {
-        stable_hash(self.front.ring.backends()[node].name.as_bytes())
     }
 
     /// A clock for waits, in milliseconds.

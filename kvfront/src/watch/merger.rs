@@ -14,8 +14,12 @@
 //! - A position points to just before the oldest acceptance that is still needed. It lists at least a few of the newest deliveries beyond
 //!   that point; the others may be delivered again after a resume. A version older than an earlier delivery is never delivered: among the
 //!   versions from before the resume, only the newest is delivered, and only after settling.
+//! - [`crossing`] says what becomes of all this when the ring changes.
 
 mod choosing;
+mod crossing;
+#[cfg(test)]
+mod crossing_tests;
 mod feed;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
@@ -25,10 +29,12 @@ use register::hashing::stable_hash;
 use register::message::{AcceptedChange, Held};
 use register::{Ballot, HlcTime, Key};
 
+use self::crossing::Crossing;
 use self::feed::FeedProgress;
 use super::delivered::{Delivered, LastDelivery};
 use super::open_key::{Acceptance, OpenKey, SeenVersion, Settle};
 use super::position::{Cursor, Position};
+use super::ring_view::RingView;
 use crate::ring::Preference;
 
 /// How long a proven version waits for an older one that cannot be judged yet, in milliseconds.
@@ -81,6 +87,8 @@ impl RecentDelivery {
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Merger {
+    ring: RingView,
+    crossing: Option<Crossing>,
     feeds: Vec<FeedProgress>,
     open: HashMap<Key, OpenKey>,
     open_versions: usize,
@@ -108,8 +116,8 @@ pub(super) struct Merger {
 }
 
 impl Merger {
-    /// A merger that resumes at `position`, over nodes whose names have these hashes.
-    pub(super) fn new(name_hashes: &[u64], position: &Position) -> Self {
+    /// A merger that resumes at `position`.
+    pub(super) fn new(ring: RingView, position: &Position) -> Self {
         let cursor_of = |name: u64| {
             position
                 .cursors
@@ -117,17 +125,22 @@ impl Merger {
                 .find(|(of, _)| *of == name)
                 .map(|(_, cursor)| *cursor)
         };
-        let feeds = name_hashes.iter().map(|&name_hash| FeedProgress {
-            name_hash,
-            cursor: cursor_of(name_hash),
-            as_of_ms: None,
-            before_hole: None,
-            filled_ms: None,
-            hole_until: HlcTime::ZERO,
-            needed: BTreeMap::new(),
+        let known_at = position.ring.map_or(1, |mark| mark.number);
+        let feeds = ring.nodes.iter().enumerate().map(|(node, view)| {
+            let joining = FeedProgress::joining(view.name_hash, ring.joined_at(node, known_at));
+            match cursor_of(view.name_hash) {
+                Some(cursor) if Some(cursor) != joining.joined_at || view.is_member => FeedProgress {
+                    name_hash: view.name_hash,
+                    cursor: Some(cursor),
+                    ..FeedProgress::default()
+                },
+                _ => joining,
+            }
         });
         Self {
             feeds: feeds.collect(),
+            crossing: Crossing::resumed(&ring, position.ring, &position.cursors),
+            ring,
             open: HashMap::new(),
             open_versions: 0,
             open_bytes: 0,
@@ -192,23 +205,21 @@ impl Merger {
         preference: &Arc<Preference>,
     ) {
         let (key, version) = (&change.key, change.state.version);
-        if !key.is_data()
-            || preference.rank_of(acceptance.node).is_none()
-            || self.last(key).is_some_and(|last| version <= last.version)
-        {
+        // A node outside the key's list proves nothing, but it may be the only one to show what an earlier list chose.
+        if !key.is_data() || self.last(key).is_some_and(|last| version <= last.version) {
             return;
         }
         let due = now_ms + SETTLE_AFTER_MS;
         let open_key = self.open.entry(key.clone()).or_insert_with(|| {
             self.wakes.insert((due, key.clone()));
-            OpenKey::new(Arc::clone(preference), now_ms, due)
+            OpenKey::new(Arc::clone(preference), self.ring.bar, now_ms, due)
         });
         let seen = open_key.versions.entry(version).or_insert_with(|| {
             self.open_versions += 1;
             self.open_bytes += change.state.size_bytes();
             SeenVersion::new(Arc::clone(change), now_ms)
         });
-        if seen.add(acceptance, preference.quorum(), now_ms) {
+        if seen.add(acceptance, preference, self.ring.bar, now_ms) {
             if open_key.settle == Settle::Idle {
                 open_key.settle = Settle::Due(due);
                 self.wakes.insert((due, key.clone()));
@@ -225,19 +236,42 @@ impl Merger {
         let feed = &mut self.feeds[node];
         feed.cursor = Some(cursor);
         feed.as_of_ms = feed.as_of_ms.max(as_of_ms);
+        if as_of_ms.is_some() && feed.before_hole.is_none() {
+            feed.read_under = self.ring.number;
+            if let Some(crossing) = &mut self.crossing {
+                crossing.note_read(feed.name_hash);
+            }
+        }
         self.ready.extend(self.held.iter().cloned());
     }
 
     /// A node's feed has a hole: it goes on at `cursor`, and what is missing before will not come. None of that was accepted at a ballot
-    /// later than `until`. Gives how many feeds have holes that are not filled.
-    pub(super) fn lost(&mut self, node: usize, cursor: Cursor, until: HlcTime) -> usize {
+    /// later than `until`. A learner's hole hides nothing, and is passed over.
+    pub(super) fn lost(&mut self, node: usize, cursor: Cursor, until: HlcTime) {
         let feed = &mut self.feeds[node];
+        if let Some(crossing) = &mut self.crossing {
+            crossing.note_hole(feed.name_hash);
+        }
+        if self.ring.is_learner(node) && feed.before_hole.is_none() {
+            feed.cursor = Some(cursor);
+            return;
+        }
         feed.hole_until = feed.hole_until.max(until);
         if feed.before_hole.is_none() {
             feed.before_hole = Some(feed.cursor);
         }
         (feed.cursor, feed.as_of_ms, feed.filled_ms) = (Some(cursor), None, None);
-        self.feeds.iter().filter(|feed| feed.has_open_hole()).count()
+    }
+
+    /// Whether a node's feed has a hole that is not filled.
+    pub(super) fn has_open_hole(&self, node: usize) -> bool {
+        self.feeds[node].has_open_hole()
+    }
+
+    /// Whether the holes that are not filled can hide a whole quorum.
+    pub(super) fn has_too_many_holes(&self) -> bool {
+        let is_hiding = |node: &usize| self.has_open_hole(*node) && !self.ring.is_learner(*node);
+        (0..self.feeds.len()).filter(is_hiding).count() >= self.ring.quorum
     }
 
     /// The hole in a node's feed is filled: what the node still holds of it was given to [`Self::holds`].
@@ -256,9 +290,10 @@ impl Merger {
         }
     }
 
-    /// The cursor before a node's hole; none when there is no hole.
-    pub(super) fn before_hole(&self, node: usize) -> Option<Option<Cursor>> {
-        self.feeds[node].before_hole
+    /// The cursor before a node's hole, if it tells which records are news. All the copies that a newcomer got lie after its joining.
+    pub(super) fn before_hole(&self, node: usize) -> Option<Cursor> {
+        let feed = &self.feeds[node];
+        feed.before_hole?.filter(|cursor| Some(*cursor) != feed.joined_at)
     }
 
     /// Continuity is given up: what is open is forgotten, and the feeds go on at these cursors.
@@ -270,6 +305,7 @@ impl Merger {
             (feed.filled_ms, feed.hole_until) = (None, HlcTime::ZERO);
             feed.needed.clear();
         }
+        self.crossing = None;
         self.idle.clear();
         self.idle_of.clear();
         self.unsure.clear();
@@ -327,9 +363,13 @@ impl Merger {
                 self.holds(now_ms, *node, &change, &preference);
             }
         }
-        let agreed = agreed(answers, preference.quorum());
+        let agreed = agreed(answers, &preference);
         let Some(open_key) = self.open.get_mut(key) else { return };
-        if let Some(agreed) = agreed {
+        if let Some((agreed, ballot)) = agreed {
+            if let Some(seen) = open_key.versions.get_mut(&agreed) {
+                seen.idle = false;
+                seen.proven.get_or_insert((now_ms, ballot));
+            }
             open_key.agreed = open_key.agreed.max(Some(agreed));
             // A version shown before the read began, and newer than the read's result, is not chosen so far. If it is chosen later, a node
             // will show it.
@@ -373,17 +413,15 @@ impl Merger {
         };
         let delivered: BTreeMap<u64, Ballot> = named.filter_map(newest_of).collect();
         let (unsure, unsure_all) = self.unsure_now();
+        let known = |(feed, cursor): (&FeedProgress, &Option<Cursor>)| cursor.map(|cursor| (feed.name_hash, cursor));
+        let mut cursors: Vec<_> = self.feeds.iter().zip(&cursors).filter_map(known).collect();
         Position {
+            ring: Some(self.mark(&mut cursors)),
+            cursors,
             newest: self.newest,
             unsure,
             unsure_all,
             delivered: delivered.into_iter().collect(),
-            cursors: self
-                .feeds
-                .iter()
-                .zip(&cursors)
-                .filter_map(|(feed, cursor)| cursor.map(|cursor| (feed.name_hash, cursor)))
-                .collect(),
         }
     }
 
@@ -491,12 +529,13 @@ impl Merger {
     }
 }
 
-/// The newest version that a quorum of the answers holds under one ballot; zero when a quorum holds nothing.
-fn agreed(answers: &[(usize, Held)], quorum: usize) -> Option<Ballot> {
-    let holders = |ballot: Ballot| answers.iter().filter(|(_, held)| held.accepted == ballot).count();
-    let agreed = answers.iter().filter(|(_, held)| holders(held.accepted) >= quorum);
+/// The newest version that a quorum of the answers holds under one ballot, and that ballot; zero when a quorum holds nothing.
+fn agreed(answers: &[(usize, Held)], preference: &Preference) -> Option<(Ballot, Ballot)> {
+    let holds = |node: usize, ballot: Ballot| answers.iter().any(|(of, held)| *of == node && held.accepted == ballot);
+    let is_agreed = |held: &&Held| preference.is_quorum(|node| holds(node, held.accepted));
     let version = |held: &Held| held.state.as_ref().map_or(Ballot::ZERO, |state| state.version);
-    agreed.map(|(_, held)| version(held)).max()
+    let agreed = answers.iter().map(|(_, held)| held).filter(is_agreed);
+    agreed.map(|held| (version(held), held.accepted)).max()
 }
 
 fn hash(key: &Key) -> u64 {

@@ -6,6 +6,8 @@
 //! - `watcher`: one stream. It takes from the tails at the pace of its reader; a reader that is slower than the nodes remember gets a
 //!   gap instead of growing memory. `position`: where it stands. `event`: what goes out.
 //!
+//! Each ring document has feeds of its own, and a `ring_view`. A watcher moves on to the next ones without breaking its stream.
+//!
 //! kvfront keeps nothing: a position names what the nodes have to show again.
 
 mod delivered;
@@ -14,6 +16,7 @@ mod feeds;
 mod merger;
 mod open_key;
 mod position;
+mod ring_view;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -29,7 +32,8 @@ use service::{Heartbeat, Shutdown, Tasks};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Instant;
 
-use crate::front::{Front, NotStarted};
+use crate::front::NotStarted;
+use crate::fronts::Fronts;
 use feeds::Feeds;
 pub(crate) use position::{ParsePositionError, Position};
 pub(crate) use watcher::HEARTBEAT_EVERY;
@@ -55,24 +59,27 @@ pub(crate) fn pipe() -> (mpsc::Sender<Bytes>, impl Stream<Item = Bytes> + Send) 
 /// Serves all watchers, and follows the nodes while there are any.
 #[derive(Debug)]
 pub(crate) struct Hub {
-    feeds: Arc<Feeds>,
+    fronts: Arc<Fronts>,
+    /// Under the newest ring document.
+    feeds: watch::Sender<Arc<Feeds>>,
     slots: Arc<Semaphore>,
     /// Changes when somebody begins to watch.
     wanted: watch::Sender<()>,
 }
 
 impl Hub {
-    /// Over a started front; follows the nodes while there are watchers, until the stop of `tasks`.
-    pub(crate) fn start(front: Arc<Front>, tasks: &Tasks) -> Arc<Self> {
+    /// Follows the nodes while there are watchers, until the stop of `tasks`.
+    pub(crate) fn start(fronts: Arc<Fronts>, tasks: &Tasks) -> Arc<Self> {
         let hub = Arc::new(Self {
-            feeds: Arc::new(Feeds::new(front)),
+            feeds: watch::Sender::new(Arc::new(Feeds::new(fronts.current()))),
+            fronts,
             slots: Arc::new(Semaphore::new(MAX_WATCHERS)),
             wanted: watch::Sender::new(()),
         });
         let shared = Arc::clone(&hub);
         tasks.spawn("watch", MAX_SILENCE, move |beat, stop| async move {
             shared.run(&beat, &stop).await;
-            shared.feeds.stop.stop();
+            shared.feeds().stop.stop();
         });
         hub
     }
@@ -80,9 +87,9 @@ impl Hub {
     /// Waits until keys can be read, as long as a read would.
     ///
     /// # Errors
-    /// As [`Front::admit`].
+    /// As [`Fronts::admit`].
     pub(crate) async fn ready(&self) -> Result<(), NotStarted> {
-        self.feeds.front.admit(1).await.map(drop)
+        self.fronts.admit(1).await.map(drop)
     }
 
     /// A stream of events about keys that start with `prefix`, from `position` on, or from now on. None when too many watch already.
@@ -92,7 +99,7 @@ impl Hub {
         position: Option<Position>,
     ) -> Option<impl Stream<Item = Bytes> + Send + use<>> {
         let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
-            self.feeds.front.metrics.watch_refused();
+            self.feeds().front.metrics.watch_refused();
             return None;
         };
         self.wanted.send_replace(());
@@ -108,36 +115,66 @@ impl Hub {
         pieces: mpsc::Sender<Bytes>,
         slot: OwnedSemaphorePermit,
     ) {
-        self.feeds.front.metrics.watch_opened();
+        self.feeds().front.metrics.watch_opened();
         let position = match position {
             Some(position) => position,
-            None => self.feeds.here_and_now().await,
+            None => self.here_and_now().await,
         };
-        Watcher::new(Arc::clone(&self.feeds), prefix, &position, pieces)
+        Watcher::new(self.feeds.subscribe(), prefix, &position, pieces)
             .run()
             .await;
-        self.feeds.front.metrics.watch_closed();
+        self.feeds().front.metrics.watch_closed();
         drop(slot);
     }
 
-    /// Follows the nodes while somebody watches.
+    fn feeds(&self) -> Arc<Feeds> {
+        Arc::clone(&self.feeds.borrow())
+    }
+
+    /// Where the nodes of the newest ring document are now.
+    async fn here_and_now(&self) -> Position {
+        let mut newest = self.feeds.subscribe();
+        loop {
+            let feeds = Arc::clone(&newest.borrow_and_update());
+            tokio::select! {
+                position = feeds.here_and_now() => return position,
+                Ok(()) = newest.changed() => {}
+            }
+        }
+    }
+
+    /// Gives each ring document its feeds. Those of the one before keep their tails, for watchers that have not taken all.
     async fn run(&self, beat: &Heartbeat, stop: &Shutdown) {
+        loop {
+            let (front, mut feeds) = (self.fronts.current(), self.feeds());
+            if !Arc::ptr_eq(&front, &feeds.front) {
+                feeds = Arc::new(feeds.successor(front));
+                self.feeds.send_replace(Arc::clone(&feeds));
+            }
+            tokio::select! {
+                () = self.follow(&feeds, beat, stop) => return,
+                () = feeds.front.outdated() => {}
+            }
+        }
+    }
+
+    /// Follows the nodes while somebody watches, until the stop.
+    async fn follow(&self, feeds: &Feeds, beat: &Heartbeat, stop: &Shutdown) {
         let mut wanted = self.wanted.subscribe();
         loop {
             beat.ok();
+            if self.slots.available_permits() < MAX_WATCHERS {
+                let tails_stop = stop.child();
+                tokio::join!(feeds.follow(&tails_stop), async {
+                    self.until_nobody_watches(beat, stop).await;
+                    tails_stop.stop();
+                });
+            }
             tokio::select! {
                 () = stop.stopped() => return,
                 _ = wanted.changed() => {}
                 () = tokio::time::sleep(LOOK_EVERY) => {}
             }
-            if self.slots.available_permits() == MAX_WATCHERS {
-                continue;
-            }
-            let tails_stop = stop.child();
-            tokio::join!(self.feeds.follow(&tails_stop), async {
-                self.until_nobody_watches(beat, stop).await;
-                tails_stop.stop();
-            });
         }
     }
 

@@ -50,6 +50,8 @@ pub(super) enum Settle {
 #[derive(Debug)]
 pub(super) struct OpenKey {
     pub(super) preference: Arc<Preference>,
+    /// Up to this ballot, another list may have been the key's.
+    pub(super) bar: Ballot,
     /// When its first undelivered version was shown, in milliseconds.
     pub(super) opened_ms: u64,
     /// All newer than what was delivered.
@@ -70,13 +72,16 @@ pub(super) enum Fate {
     Dead,
     /// Not known yet, or never.
     Open,
+    /// It is from an earlier ring, and no feed will tell.
+    Untraceable,
 }
 
 impl OpenKey {
     /// Opened now, and to be settled at `due_ms`.
-    pub(super) fn new(preference: Arc<Preference>, now_ms: u64, due_ms: u64) -> Self {
+    pub(super) fn new(preference: Arc<Preference>, bar: Ballot, now_ms: u64, due_ms: u64) -> Self {
         Self {
             preference,
+            bar,
             opened_ms: now_ms,
             versions: BTreeMap::new(),
             skipped: false,
@@ -119,6 +124,13 @@ impl OpenKey {
                 Descent::Unknown => {}
             }
         }
+        if version <= self.bar {
+            return Fate::Untraceable;
+        }
+        // It may have been chosen by the old list alone, before the joint phase.
+        if self.preference.lists.is_joint() {
+            return Fate::Open;
+        }
         // A node that has accepted the proven ballot, or more, accepts nothing older any more.
         let passed =
             |acceptance: &Acceptance| acceptance.by_feed && acceptance.ballot >= bar && is_whole(acceptance.node);
@@ -127,15 +139,10 @@ impl OpenKey {
             is_past(*node) || acceptances().any(|acceptance| acceptance.node == *node && passed(acceptance))
         };
         let has_it = |node: &usize| seen.acceptances.iter().any(|acceptance| acceptance.node == *node);
-        let may_have_it = self
-            .preference
-            .nodes
-            .iter()
-            .filter(|node| has_it(node) || !is_out(node));
-        if may_have_it.count() < self.preference.quorum() {
-            Fate::Dead
-        } else {
+        if self.preference.is_quorum(|node| has_it(&node) || !is_out(&node)) {
             Fate::Open
+        } else {
+            Fate::Dead
         }
     }
 
@@ -149,11 +156,10 @@ impl OpenKey {
         }
         // A version that was visible before this one, or before a newer proven one, was accepted earlier by a node of that one's quorum,
         // and shown earlier by that node's feed.
-        let quorum = self.preference.quorum();
         if self
             .versions
             .range(version..)
-            .any(|(_, seen)| seen.is_whole(quorum, &is_whole))
+            .any(|(_, seen)| seen.is_whole(&self.preference, &is_whole))
         {
             return true;
         }
@@ -176,8 +182,8 @@ impl SeenVersion {
         }
     }
 
-    /// Adds an acceptance; false when it was known.
-    pub(super) fn add(&mut self, acceptance: Acceptance, quorum: usize, now_ms: u64) -> bool {
+    /// Adds an acceptance; false when it was known. One at or below `bar` proves nothing.
+    pub(super) fn add(&mut self, acceptance: Acceptance, preference: &Preference, bar: Ballot, now_ms: u64) -> bool {
         let same = |known: &&mut Acceptance| known.node == acceptance.node && known.ballot == acceptance.ballot;
         match self.acceptances.iter_mut().find(same) {
             // The feed has caught up with what the node answered directly.
@@ -187,28 +193,22 @@ impl SeenVersion {
         }
         self.idle = false;
         self.last_ms = now_ms;
-        if self
-            .acceptances
-            .iter()
-            .filter(|known| known.ballot == acceptance.ballot)
-            .count()
-            >= quorum
-        {
+        if acceptance.ballot > bar && self.is_on_quorum(preference, |known| known.ballot == acceptance.ballot) {
             self.proven.get_or_insert((now_ms, acceptance.ballot));
         }
         true
     }
 
     /// True when it is proven by feeds without holes.
-    fn is_whole(&self, quorum: usize, is_whole: impl Fn(usize) -> bool) -> bool {
-        let shown_at = |ballot: Ballot| {
-            let of_ballot = self.acceptances.iter().filter(|acceptance| acceptance.ballot == ballot);
-            of_ballot
-                .filter(|acceptance| acceptance.by_feed && is_whole(acceptance.node))
-                .count()
-        };
-        self.acceptances
-            .iter()
-            .any(|acceptance| shown_at(acceptance.ballot) >= quorum)
+    fn is_whole(&self, preference: &Preference, is_whole: impl Fn(usize) -> bool) -> bool {
+        self.acceptances.iter().any(|acceptance| {
+            self.is_on_quorum(preference, |other| {
+                other.ballot == acceptance.ballot && other.by_feed && is_whole(other.node)
+            })
+        })
+    }
+
+    fn is_on_quorum(&self, preference: &Preference, counts: impl Fn(&Acceptance) -> bool) -> bool {
+        preference.is_quorum(|node| self.acceptances.iter().any(|known| known.node == node && counts(known)))
     }
 }

@@ -35,6 +35,20 @@ pub(crate) struct Position {
     pub(crate) unsure: Vec<(u64, HlcTime)>,
     /// Like `unsure`, but one bound for all keys.
     pub(crate) unsure_all: HlcTime,
+    /// Follows the other fields in the text, where releases without ring documents neither write nor read it.
+    #[serde(skip)]
+    pub(crate) ring: Option<RingMark>,
+}
+
+/// The ring in whose feeds a position stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RingMark {
+    /// The number of a document of that ring.
+    pub(crate) number: u64,
+    /// So many of the first cursors are those of its members.
+    pub(crate) members: usize,
+    /// So many members share a node with every quorum.
+    pub(crate) cover: usize,
 }
 
 /// A text that is no position.
@@ -44,7 +58,10 @@ pub(crate) struct ParsePositionError;
 
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = postcard::to_stdvec(self).map_err(|_| fmt::Error)?;
+        let mut bytes = postcard::to_stdvec(self).map_err(|_| fmt::Error)?;
+        if let Some(mark) = &self.ring {
+            bytes = postcard::to_extend(mark, bytes).map_err(|_| fmt::Error)?;
+        }
         f.write_str(FORMAT)?;
         let mut text = String::with_capacity(bytes.len() * 2);
         for byte in bytes {
@@ -72,7 +89,10 @@ impl FromStr for Position {
             })
             .collect::<Option<Vec<u8>>>()
             .ok_or(ParsePositionError)?;
-        postcard::from_bytes(&bytes).map_err(|_| ParsePositionError)
+        let (position, rest) = postcard::take_from_bytes(&bytes).map_err(|_| ParsePositionError)?;
+        let ring = (!rest.is_empty()).then(|| postcard::from_bytes(rest));
+        let ring = ring.transpose().map_err(|_| ParsePositionError)?;
+        Ok(Self { ring, ..position })
     }
 }
 
@@ -96,8 +116,19 @@ mod tests {
             delivered: vec![(7, ballot); 16],
             unsure: vec![(7, ballot.time)],
             unsure_all: HlcTime::ZERO,
+            ring: Some(RingMark {
+                number: 4,
+                members: 3,
+                cover: 2,
+            }),
         };
         let text = position.to_string();
+        let unmarked = Position {
+            ring: None,
+            ..position.clone()
+        };
+        assert!(text.starts_with(&unmarked.to_string()), "older releases read this part");
+        assert_eq!(unmarked.to_string().parse(), Ok(unmarked));
         assert!(text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-'), "{text}");
         assert!(text.len() < 1_200, "{}", text.len());
         assert_eq!(text.parse(), Ok(position));

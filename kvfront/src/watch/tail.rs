@@ -24,7 +24,9 @@ pub(super) const RANGE_LIMIT: u32 = 1_024;
 const WHOLE_MAX_BYTES: usize = 1 << 20;
 /// How long a node waits for a change before it answers with none. It is short, so that watchers soon learn that nothing was committed.
 const POLL_WAIT: Duration = Duration::from_millis(300);
-/// The pause after a node did not answer, or answered that it does not vote.
+/// The first pause after a failure; it doubles. A node gets a new ring document moments later, and the joint phase is short.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+/// The longest pause after a node did not answer, or answered that it does not vote.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);
 /// Pause after an empty answer that came too soon: the node is stopping.
 const PAUSE_AFTER_NOTHING: Duration = Duration::from_millis(50);
@@ -111,6 +113,7 @@ impl Tail {
     pub(super) async fn run(&self, front: &Front, node: usize, moved: &watch::Sender<()>, stop: &Shutdown) {
         let mut client = ChangesClient::default();
         let work = async {
+            let mut next_pause = FIRST_PAUSE;
             loop {
                 let asked = Instant::now();
                 let range = self.next_range(front, node);
@@ -128,7 +131,9 @@ impl Tail {
                     }
                     Err(reason) => {
                         tracing::debug!(node, reason, "no changes from a node");
-                        PAUSE_AFTER_FAILURE
+                        let pause = next_pause;
+                        next_pause = (pause * 2).min(PAUSE_AFTER_FAILURE);
+                        pause
                     }
                 };
                 if !pause.is_zero() {
@@ -168,7 +173,7 @@ impl Tail {
             incarnation: reply.incarnation,
             after: reply.commit,
             commit: reply.commit,
-            as_of: Some(asked),
+            as_of: is_whole(&reply).then_some(asked),
             changes: VecDeque::new(),
             bytes: 0,
         };

@@ -17,11 +17,30 @@ use register::{Ballot, HlcTime, Key, Record, Reply, RequestId, State};
 
 use super::merger::{HOLE_REST_MS, Merger};
 use super::position::{Cursor, Position};
+use super::ring_view::{NodeView, RingView};
 use crate::ring::Preference;
 
 const NODES: usize = 3;
 const KEYS: [&str; 2] = ["a", "b"];
 const INCARNATION: u64 = 7;
+
+/// The first ring. A node's name hash is its number.
+fn ring() -> RingView {
+    let node = |name_hash| NodeView {
+        name_hash,
+        is_member: true,
+        at_change: None,
+    };
+    RingView {
+        nodes: (0..NODES as u64).map(node).collect(),
+        quorum: 2,
+        number: 1,
+        stage: register::ring::Stage::Settled,
+        formed_from: 0,
+        formed_at: 1,
+        bar: Ballot::ZERO,
+    }
+}
 
 #[derive(Debug, Default)]
 struct Node {
@@ -305,7 +324,7 @@ impl Watch {
             ..Position::default()
         };
         Self {
-            merger: Merger::new(&[0, 1, 2], &start),
+            merger: Merger::new(ring(), &start),
             start,
             got: Vec::new(),
             place: Arc::new(Preference {
@@ -327,11 +346,9 @@ impl Watch {
             ..cursor
         };
         if cursor.commit < of.begins_after {
-            if self
-                .merger
-                .lost(node, end, world.clocks.iter().map(Clock::last).max().unwrap())
-                >= 2
-            {
+            let until = world.clocks.iter().map(Clock::last).max().unwrap();
+            self.merger.lost(node, end, until);
+            if self.merger.has_too_many_holes() {
                 return self.gap(world);
             }
             self.holes.insert(node);
@@ -378,7 +395,7 @@ impl Watch {
             return;
         }
         let of = &world.nodes[node];
-        let from = self.merger.before_hole(node).flatten().unwrap();
+        let from = self.merger.before_hole(node).unwrap();
         for (key, record) in &of.records {
             if of.commits[key] > from.commit
                 && let Some(state) = &record.state
@@ -421,7 +438,7 @@ impl Watch {
             Some(last) if self.got.len() > self.first_id => last.id.parse().unwrap(),
             _ => self.start.clone(),
         };
-        self.merger = Merger::new(&[0, 1, 2], &position);
+        self.merger = Merger::new(ring(), &position);
         self.holes.clear();
     }
 }

@@ -30,12 +30,15 @@ const MAX_SETTLES: usize = 8;
 const PAGE_RECORDS: u32 = 512;
 /// The pause before a node is asked again after a request failed or brought nothing new.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(300);
+/// How long a watcher waits to hear of the nodes that have the last changes of an earlier ring.
+const OLD_FEEDS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why continuity is lost.
 #[derive(Debug, Clone, Copy)]
 enum Gap {
     Forgotten,
     Undecided,
+    RingChanged,
 }
 
 impl Gap {
@@ -44,6 +47,7 @@ impl Gap {
         match self {
             Self::Forgotten => "forgotten",
             Self::Undecided => "undecided",
+            Self::RingChanged => "ring",
         }
     }
 
@@ -52,6 +56,9 @@ impl Gap {
         match self {
             Self::Forgotten => "too many nodes no longer have the changes after this position",
             Self::Undecided => "more changes are undecided than can be kept",
+            Self::RingChanged => {
+                "the ring has changed, and too few of its former nodes can tell the changes after this position"
+            }
         }
     }
 }
@@ -93,6 +100,10 @@ struct Source {
 /// See the [module](self).
 pub(super) struct Watcher {
     feeds: Arc<Feeds>,
+    /// The feeds under the newest ring document.
+    newest: watch::Receiver<Arc<Feeds>>,
+    /// When it began to take from `feeds`.
+    entered: Instant,
     prefix: String,
     merger: Merger,
     sources: Vec<Source>,
@@ -110,12 +121,19 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
-    pub(super) fn new(feeds: Arc<Feeds>, prefix: String, position: &Position, pieces: mpsc::Sender<Bytes>) -> Self {
+    pub(super) fn new(
+        mut newest: watch::Receiver<Arc<Feeds>>,
+        prefix: String,
+        position: &Position,
+        pieces: mpsc::Sender<Bytes>,
+    ) -> Self {
+        let feeds = Arc::clone(&newest.borrow_and_update());
         let nodes = feeds.tails.len();
-        let names: Vec<u64> = (0..nodes).map(|node| feeds.name_hash(node)).collect();
         Self {
+            newest,
+            entered: Instant::now(),
             prefix,
-            merger: Merger::new(&names, position),
+            merger: Merger::new(feeds.ring.clone(), position),
             sources: (0..nodes).map(|_| Source::default()).collect(),
             jobs: FuturesUnordered::new(),
             settling: 0,
@@ -153,8 +171,18 @@ impl Watcher {
             for node in 0..self.sources.len() {
                 more |= self.take_from(node);
             }
+            // Only after the old tails are empty: those of leaving nodes are all that is left of their feeds.
+            if !more && !Arc::ptr_eq(&self.feeds, &self.newest.borrow()) {
+                self.move_on();
+                more = true;
+            }
             if self.merger.is_overfull() {
                 self.gap(Gap::Undecided);
+            }
+            let is_readable =
+                |node: usize| self.entered.elapsed() < OLD_FEEDS_TIMEOUT || self.feeds.tails[node].end().is_some();
+            if self.merger.is_cut_off(is_readable) {
+                self.gap(Gap::RingChanged);
             }
             self.begin_settling();
             if !self.deliver().await {
@@ -165,6 +193,25 @@ impl Watcher {
             }
             if !more {
                 self.wait().await;
+            }
+        }
+    }
+
+    /// Goes on under the newest ring document. The jobs of the old one end, because the nodes reject them.
+    fn move_on(&mut self) {
+        self.feeds = Arc::clone(&self.newest.borrow_and_update());
+        (self.moved, self.entered) = (self.feeds.moved.subscribe(), Instant::now());
+        (self.jobs, self.settling) = (FuturesUnordered::new(), 0);
+        self.sources = self.feeds.tails.iter().map(|_| Source::default()).collect();
+        let (now_ms, ring) = (self.now_ms(), &self.feeds.front.ring);
+        let preference_of = |key: &Key| Arc::clone(ring.preference(key));
+        self.merger.move_to(now_ms, self.feeds.ring.clone(), preference_of);
+        if self.merger.has_too_many_holes() {
+            return self.gap(Gap::Forgotten);
+        }
+        for node in 0..self.sources.len() {
+            if self.merger.has_open_hole(node) {
+                self.list(node, None, Duration::ZERO);
             }
         }
     }
@@ -181,6 +228,7 @@ impl Watcher {
         let done = tokio::select! {
             Some(done) = self.jobs.next() => Some(done),
             _ = self.moved.changed() => None,
+            Ok(()) = self.newest.changed() => None,
             () = sleep_until(until) => None,
         };
         if let Some(done) = done {
@@ -334,11 +382,11 @@ impl Watcher {
     fn lost(&mut self, node: usize, cursor: Cursor) {
         // Our clock has merged the clock in the node's answer, and none of the node's ballots is ahead of that. So this bounds the hole.
         let until = self.feeds.front.clocks.tick();
-        let holes = self.merger.lost(node, cursor, until);
+        self.merger.lost(node, cursor, until);
         self.sources[node].hole += 1;
-        if holes >= self.feeds.front.ring.quorum() {
+        if self.merger.has_too_many_holes() {
             self.gap(Gap::Forgotten);
-        } else {
+        } else if self.merger.has_open_hole(node) {
             tracing::debug!(node, "a node's feed has a hole for a watcher; listing what it holds");
             self.list(node, None, Duration::ZERO);
         }
@@ -386,7 +434,7 @@ impl Watcher {
             }
         };
         let now_ms = self.now_ms();
-        let before_hole = self.merger.before_hole(node).flatten();
+        let before_hole = self.merger.before_hole(node);
         for record in &page.records {
             let Some(state) = &record.held.state else { continue };
             let in_hole = match before_hole {

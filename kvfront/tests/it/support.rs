@@ -90,7 +90,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    async fn start(dir: &Path, name: &str) -> Self {
+    pub(crate) async fn start(dir: &Path, name: &str) -> Self {
         let listener = listen(any_port()).await;
         let mut store = Self {
             addr: listener.local_addr().unwrap(),
@@ -116,6 +116,13 @@ impl Store {
 
     pub(crate) async fn start_again(&mut self) {
         let listener = listen(self.addr).await;
+        self.serve(listener);
+    }
+
+    /// Starts it again on another port.
+    pub(crate) async fn start_elsewhere(&mut self) {
+        let listener = listen(any_port()).await;
+        self.addr = listener.local_addr().unwrap();
         self.serve(listener);
     }
 

@@ -12,20 +12,20 @@ const WATCHERS_MAX: u64 = 64;
 
 /// An event as it came.
 #[derive(Debug, Clone)]
-struct Event {
-    id: String,
-    kind: String,
-    data: Value,
+pub(crate) struct Event {
+    pub(crate) id: String,
+    pub(crate) kind: String,
+    pub(crate) data: Value,
 }
 
 /// A stream of events.
-struct Events {
+pub(crate) struct Events {
     answer: reqwest::Response,
     text: String,
 }
 
 impl Events {
-    async fn open(client: &Client, query: &str) -> Self {
+    pub(crate) async fn open(client: &Client, query: &str) -> Self {
         let answer = reqwest::get(format!("{}/watch?{query}", client.base)).await.unwrap();
         assert_eq!(answer.status(), 200, "{:?}", answer.text().await);
         assert_eq!(answer.headers()["content-type"], "text/event-stream");
@@ -37,14 +37,14 @@ impl Events {
     }
 
     /// From now on: what was done before this returns is not told.
-    async fn from_now(client: &Client, query: &str) -> (Self, Event) {
+    pub(crate) async fn from_now(client: &Client, query: &str) -> (Self, Event) {
         let mut events = Self::open(client, query).await;
         let first = events.next().await;
         assert_eq!((first.kind.as_str(), &first.data), ("position", &json!({})));
         (events, first)
     }
 
-    async fn next(&mut self) -> Event {
+    pub(crate) async fn next(&mut self) -> Event {
         loop {
             if let Some((event, rest)) = self.text.split_once("\n\n") {
                 let (event, rest) = (event.to_owned(), rest.to_owned());
@@ -66,7 +66,7 @@ impl Events {
     }
 
     /// The next change; signs of life are passed over, gaps are not.
-    async fn change(&mut self) -> Event {
+    pub(crate) async fn change(&mut self) -> Event {
         loop {
             let event = self.next().await;
             match event.kind.as_str() {
@@ -78,7 +78,7 @@ impl Events {
     }
 
     /// Changes up to the one of this value.
-    async fn until(&mut self, value: &Value) -> Vec<Event> {
+    pub(crate) async fn until(&mut self, value: &Value) -> Vec<Event> {
         let mut changes = Vec::new();
         loop {
             changes.push(self.change().await);
@@ -105,7 +105,7 @@ fn values(changes: &[Event]) -> Vec<Value> {
 }
 
 /// Per key the versions grow, and nothing may lie between.
-fn assert_in_order(changes: &[Event]) {
+pub(crate) fn assert_in_order(changes: &[Event]) {
     let mut last: BTreeMap<String, String> = BTreeMap::new();
     for change in changes {
         let text = |field: &str| change.data[field].as_str().unwrap().to_owned();

@@ -12,6 +12,7 @@ impl Merger {
     /// The next change to deliver. Once it is given out, [`Self::position`] is the one after it.
     pub(in crate::watch) fn next(&mut self, now_ms: u64) -> Option<Delivery> {
         self.end_holes(now_ms);
+        self.end_crossing();
         while let Some(key) = self.ready.pop_front() {
             if let Some((version, follows)) = self.choose(now_ms, &key) {
                 let last = self.last(&key);
@@ -35,7 +36,7 @@ impl Merger {
     /// The version of a key to deliver next, and whether it certainly follows the last one.
     fn choose(&mut self, now_ms: u64, key: &Key) -> Option<(Ballot, bool)> {
         self.held.remove(key);
-        let unsure = self.unsure_of(key);
+        let (unsure, hidden_up_to) = (self.unsure_of(key), self.hidden_up_to());
         loop {
             let last = self.last(key);
             let open_key = self.open.get_mut(key)?;
@@ -46,7 +47,7 @@ impl Merger {
             let (&first, _) = open_key.versions.first_key_value()?;
             let last = last.map(|last| last.version);
             let feeds = &self.feeds;
-            let is_whole = |node: usize| feeds[node].is_whole_after(last);
+            let is_whole = |node: usize| feeds[node].is_whole_after(last) && last.unwrap_or_default() >= hidden_up_to;
             let may_wait = now_ms < proven_ms + HOLD_MS;
             if first == oldest {
                 let follows = open_key.follows(oldest, last, is_whole);
@@ -87,6 +88,7 @@ impl Merger {
     /// The version to deliver of a key when it is not known what was delivered before the resume: the newest, once a quorum agrees that
     /// nothing newer was chosen.
     fn choose_newest(&mut self, now_ms: u64, key: &Key) -> Option<(Ballot, bool)> {
+        let hides_nothing = self.hidden_up_to().is_zero();
         let open_key = self.open.get_mut(key)?;
         let newest = open_key.newest_proven()?;
         if open_key.agreed.is_none_or(|agreed| newest < agreed) {
@@ -102,7 +104,8 @@ impl Merger {
         let (oldest, proven_ms, _) = open_key.oldest_proven()?;
         let is_only = oldest == newest && open_key.versions.keys().all(|version| *version >= newest);
         let feeds = &self.feeds;
-        let follows = is_only && open_key.follows(newest, None, |node| feeds[node].is_whole_after(None));
+        let follows =
+            is_only && hides_nothing && open_key.follows(newest, None, |node| feeds[node].is_whole_after(None));
         if is_only && !follows && now_ms < proven_ms + HOLD_MS {
             return self.hold(key, proven_ms + HOLD_MS);
         }

@@ -22,9 +22,23 @@ pub(super) struct FeedProgress {
     pub(super) hole_until: HlcTime,
     /// Commits with acceptances that are still needed, and how many each.
     pub(super) needed: BTreeMap<u64, u32>,
+    /// The number of the last ring document under which it was taken in to its end, without a hole.
+    pub(super) read_under: u64,
+    /// Where the feed stood when the node joined, if the watcher began there.
+    pub(super) joined_at: Option<Cursor>,
 }
 
 impl FeedProgress {
+    /// Of a node that the watcher has no cursor of.
+    pub(super) fn joining(name_hash: u64, joined_at: Option<Cursor>) -> Self {
+        Self {
+            name_hash,
+            cursor: joined_at,
+            joined_at,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn has_open_hole(&self) -> bool {
         self.before_hole.is_some() && self.filled_ms.is_none()
     }

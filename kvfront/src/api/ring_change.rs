@@ -1,0 +1,143 @@
+//! `PUT /ring`, `GET /ring/change` and `DELETE /ring/change`.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+use kv_api::{ChangeEnd, RingBody, RingNode, RingStatus};
+use register::ring::{Obstacle, Stage};
+use service::http::{ApiError, Json, detached};
+
+use super::errors::{RETRY_AFTER_SEC, not_started};
+use super::state::Api;
+use crate::change::{Progress, Rejection, request, role};
+use crate::front::Front;
+use crate::fronts::Fronts;
+use crate::ring::Backend;
+
+type Accepted = (StatusCode, Json<RingStatus>);
+
+pub(super) async fn show(State(api): State<Api>) -> Result<Json<RingStatus>, ApiError> {
+    Ok(Json(current_status(&api)?))
+}
+
+pub(super) async fn begin(
+    State(api): State<Api>,
+    uri: Uri,
+    headers: HeaderMap,
+    Json(body): Json<RingBody>,
+) -> Result<Accepted, ApiError> {
+    reject_options(&uri, &headers)?;
+    run(api, async move |fronts| request::begin(&fronts, &body).await).await
+}
+
+pub(super) async fn abandon(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Result<Accepted, ApiError> {
+    reject_options(&uri, &headers)?;
+    run(api, async |fronts| request::abandon(&fronts).await).await
+}
+
+/// Ignoring `?dry_run=1` or a condition would change the ring against the sender's will.
+fn reject_options(uri: &Uri, headers: &HeaderMap) -> Result<(), ApiError> {
+    let parameter = uri
+        .query()
+        .and_then(|query| query.split(['&', '=']).find(|name| !name.is_empty()));
+    let conditions = [header::IF_MATCH, header::IF_NONE_MATCH];
+    let condition = conditions.iter().find(|name| headers.contains_key(*name));
+    match parameter.or(condition.map(header::HeaderName::as_str)) {
+        Some(name) => Err(ApiError::invalid(format!(
+            "{name}: this route takes no parameters and no conditional headers; PUT /ring has if_number in its body"
+        ))
+        .with_field(name)),
+        None => Ok(()),
+    }
+}
+
+/// Runs a request to its end, whether or not the client waits.
+async fn run<Fut>(api: Api, work: impl FnOnce(Arc<Fronts>) -> Fut) -> Result<Accepted, ApiError>
+where
+    Fut: Future<Output = Result<(), Rejection>> + Send + 'static,
+{
+    let fronts = Arc::clone(api.nodes()?.0);
+    let permit = fronts.admit(1).await.map_err(|e| not_started(&e))?;
+    let work = Box::pin(work(fronts));
+    detached(async move {
+        let _permit = permit;
+        Ok(work.await?)
+    })
+    .await?;
+    Ok((StatusCode::ACCEPTED, Json(current_status(&api)?)))
+}
+
+impl From<Rejection> for ApiError {
+    fn from(rejection: Rejection) -> Self {
+        let detail = rejection.to_string();
+        match rejection {
+            Rejection::Layout(error) => Self::invalid(detail).with_field(error.field),
+            Rejection::Obstacle(Obstacle::TooFewNodes { .. }) => Self::invalid(detail).with_field("rf"),
+            Rejection::Obstacle(Obstacle::TooManyAway { .. }) | Rejection::Restless => {
+                Self::unavailable(detail).retry_after_sec(RETRY_AFTER_SEC)
+            }
+            Rejection::Outdated { .. } => Self::conflict(detail).with_field("if_number"),
+            Rejection::Obstacle(_)
+            | Rejection::Overtaken
+            | Rejection::Node { .. }
+            | Rejection::ReceiverAway(_)
+            | Rejection::NoNextQuorum(_)
+            | Rejection::NoChange
+            | Rejection::Completed => Self::conflict(detail),
+            Rejection::Undecided(error) => error.into(),
+        }
+    }
+}
+
+fn current_status(api: &Api) -> Result<RingStatus, ApiError> {
+    let (fronts, upkeep) = api.nodes()?;
+    let front = fronts.current();
+    Ok(status(&front, upkeep.progress(&front)))
+}
+
+/// The ring of this front, and the progress under its document.
+pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
+    let (ring, document) = (&front.ring, front.ring.document());
+    let (homes, next_homes) = (ring.home_partitions(), ring.next_home_partitions());
+    let next = document.next_ring();
+    let node = |(node, backend): (usize, &Backend)| {
+        let seat = next.and_then(|next| next.member(&backend.name)).map(|own| &own.seat);
+        let mut holders = document.ring.nodes.iter();
+        let replaced = holders.find(|holder| holder.name != backend.name && Some(&holder.seat) == seat);
+        RingNode {
+            name: backend.name.to_string(),
+            url: backend.url.to_string(),
+            role: role(ring, node),
+            replaces: replaced.map(|holder| holder.name.to_string()),
+            up: !front.transport.is_suspected(node),
+            records: front.transport.ring_report(node).map(|report| report.reply.records),
+            share: share(&homes, node),
+            next_share: next_homes.as_deref().map(|homes| share(homes, node)),
+        }
+    };
+    RingStatus {
+        number: document.number,
+        phase: document.stage().into(),
+        rf: document.ring.rf,
+        next_rf: next.map(|next| next.rf),
+        nodes: ring.backends().iter().enumerate().map(node).collect(),
+        keys_copied: progress.keys_copied,
+        keys_left: progress.keys_left,
+        seconds_left: progress.seconds_left,
+        waiting_for: progress.waiting_for,
+        tidying: progress.tidying,
+        phases: progress.phases,
+        last_change: match document.stage() {
+            Stage::Settled if document.is_abandoned() => Some(ChangeEnd::Abandoned),
+            Stage::Settled if document.number > 1 => Some(ChangeEnd::Completed),
+            _ => None,
+        },
+        began_at_ms: (document.number > 1).then_some(document.began_unix_ms),
+    }
+}
+
+#[expect(clippy::cast_precision_loss, reason = "numbers of partitions are far below 2^52")]
+fn share(home_partitions: &[usize], node: usize) -> f64 {
+    home_partitions[node] as f64 / home_partitions.iter().sum::<usize>() as f64
+}

@@ -1,0 +1,54 @@
+//! Why a request does not change the ring.
+
+use std::sync::Arc;
+
+use register::ring::Obstacle;
+
+use super::layout::LayoutError;
+use crate::answers::OpError;
+use crate::ring::Backend;
+
+/// Nothing was changed, unless it is [`Self::Undecided`] with an unknown outcome.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Rejection {
+    #[error(transparent)]
+    Layout(#[from] LayoutError),
+    #[error(transparent)]
+    Obstacle(#[from] Obstacle),
+    #[error("if_number is {expected}, but the ring's number is {actual}; read its status again")]
+    Outdated { expected: u64, actual: u64 },
+    #[error("another change of the ring began at the same time; read the ring's status again")]
+    Overtaken,
+    #[error("the node {node} {problem}")]
+    Node { node: Backend, problem: NodeProblem },
+    #[error("{0} is away, and would have to receive keys; start it, or remove or replace it in the same request")]
+    ReceiverAway(Arc<str>),
+    #[error("the next ring would have no quorum without {}; start them, or remove or replace them in the same request", .0.join(", "))]
+    NoNextQuorum(Vec<Arc<str>>),
+    #[error("no change of the ring is under way")]
+    NoChange,
+    #[error("the change was completed before it could be abandoned")]
+    Completed,
+    #[error("the ring keeps changing; try again")]
+    Restless,
+    /// The register of the next document gave no answer.
+    #[error(transparent)]
+    Undecided(#[from] OpError),
+}
+
+/// What is wrong with a node. Anything may answer at a given URL, so no text here quotes its response.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NodeProblem {
+    #[error("does not answer ({0}); expected a running kvstore")]
+    Silent(String),
+    #[error("cannot be used: {0}; expected a kvstore with this cluster's secret, certificates and time")]
+    Refuses(String),
+    #[error("is no kvstore, or one of a release without ring changes; upgrade all nodes first")]
+    OlderRelease,
+    #[error("is not empty: it has {0} record(s); expected a kvstore with an empty data folder")]
+    NotEmpty(u64),
+    #[error("belongs to another cluster; expected a kvstore with an empty data folder")]
+    OtherCluster,
+    #[error("is not the node that has this name now; give a new node a new name, and name the old one in `replaces`")]
+    OtherNode,
+}

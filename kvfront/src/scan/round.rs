@@ -1,0 +1,220 @@
+//! One round of a scan: a page of the same range from each node that votes, all under one ring document.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use register::hashing::PARTITIONS;
+use register::ring::Stage;
+use register::scan::{self, Partitions};
+use register::{Ballot, Key};
+use tokio::time::{Instant, timeout_at};
+
+use crate::answers::OpError;
+use crate::front::Front;
+use crate::fronts::Fronts;
+use crate::ring::Ring;
+use crate::transport::{ScanPage, why_not_voting};
+
+/// Times a range is asked again because a floor rose, or because a node that was to tell values did not answer.
+const PAGE_ROUNDS_MAX: usize = 4;
+/// Records a node is asked for beyond its share, for tombstones and copies among them.
+pub(crate) const PAGE_MARGIN: usize = 16;
+/// How many standard deviations beyond its share: keys are spread by their hashes.
+const PAGE_DEVIATIONS: usize = 3;
+/// How long a round goes on under new ring documents. A joint phase whose next ring has no quorum ends sooner.
+const NEXT_DOCUMENT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What to scan.
+#[derive(Debug, Clone)]
+pub(crate) struct ScanRange {
+    /// Only names that start with this.
+    pub(crate) prefix: String,
+    /// Only names after this one (before it, in reverse).
+    pub(crate) after: Option<String>,
+    /// From the last name to the first.
+    pub(crate) reverse: bool,
+}
+
+/// The pages of one range by node, and the front under whose document all of them were given.
+pub(super) async fn pages(
+    fronts: &Fronts,
+    range: &ScanRange,
+    wanted: usize,
+) -> Result<(Arc<Front>, Vec<Option<ScanPage>>), OpError> {
+    let mut deadline = None;
+    loop {
+        let front = fronts.current();
+        let error = match stable_pages(&front, range, wanted).await {
+            Ok(pages) => return Ok((front, pages)),
+            Err(error) => error,
+        };
+        let deadline = *deadline.get_or_insert_with(|| Instant::now() + NEXT_DOCUMENT_TIMEOUT);
+        let may_move = Instant::now() < deadline && (front.is_outdated() || front.ring.stage() == Stage::Joint);
+        if !may_move || timeout_at(deadline, front.outdated()).await.is_err() {
+            return Err(error);
+        }
+    }
+}
+
+/// For each node, the number of partitions whose keys it holds at rest. During a change it has those of both rings.
+fn held_partitions(ring: &Ring) -> Vec<usize> {
+    let mut homes = ring.home_partitions();
+    for (now, next) in homes.iter_mut().zip(ring.next_home_partitions().unwrap_or_default()) {
+        *now = (*now + next).min(PARTITIONS);
+    }
+    homes
+}
+
+/// How many records to request from a node that is a home of `home_partitions` partitions, in order to judge `wanted` keys.
+fn page_limit(home_partitions: usize, wanted: usize) -> usize {
+    // Binomial: each key is one of the node's with the same chance.
+    let share = wanted * home_partitions / PARTITIONS;
+    let deviation = (share * (PARTITIONS - home_partitions) / PARTITIONS).isqrt();
+    (share + PAGE_DEVIATIONS * deviation).min(wanted) + PAGE_MARGIN
+}
+
+/// The pages of one range by node, all from the same round. Nodes that are missing or have no vote yet are `None`; the call fails if there are too many.
+async fn stable_pages(front: &Front, range: &ScanRange, wanted: usize) -> Result<Vec<Option<ScanPage>>, OpError> {
+    let (ring, nodes) = (&front.ring, front.transport.len());
+    let homes = held_partitions(ring);
+    let mut known_floors: Vec<Option<Ballot>> = (0..nodes).map(|node| front.transport.status(node).0.floor).collect();
+    // By node, why its request failed in an earlier round.
+    let mut failed: Vec<Option<String>> = vec![None; nodes];
+    for _ in 0..PAGE_ROUNDS_MAX {
+        // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose answers do not count. Ask them anyway if too
+        // many nodes are away.
+        let away: Vec<Option<&str>> = (0..nodes).map(|node| why_away(front, node)).collect();
+        let skip = ring.has_quorums(|node| away[node].is_none());
+        let why_left_out = |node: usize| {
+            let away = away[node].filter(|_| skip || !ring.is_voter(node));
+            failed[node].clone().or_else(|| away.map(str::to_owned))
+        };
+        let leave_out: Vec<Option<String>> = (0..nodes).map(why_left_out).collect();
+        let all_there = voters(ring).all(|node| leave_out[node].is_none());
+        let tell = front.ring.first_of(|node| leave_out[node].is_none());
+        let ask = |((node, why_not), tell): ((usize, &Option<String>), Partitions)| {
+            let why_not = why_not.clone();
+            // Where a home is missing, spares may have any share.
+            let share = if all_there { homes[node] } else { PARTITIONS };
+            async move {
+                match why_not {
+                    Some(why) => Err(why),
+                    None => page(front, node, range, tell, page_limit(share, wanted)).await,
+                }
+            }
+        };
+        let pages = join_all(leave_out.iter().enumerate().zip(tell).map(ask)).await;
+        let missing = voters(ring).filter(|&node| pages[node].is_err()).count();
+        if !ring.has_quorums(|node| pages[node].is_ok()) {
+            return Err(too_few(front, &pages));
+        }
+        let mut lacks_values = false;
+        for (node, page) in pages.iter().enumerate() {
+            if let Err(why) = page
+                && leave_out[node].is_none()
+            {
+                // Another node has to send the values that this one was asked for.
+                failed[node] = Some(why.clone());
+                lacks_values = true;
+            }
+        }
+        let pages: Vec<Option<ScanPage>> = pages.into_iter().map(Result::ok).collect();
+        let floors: Vec<Option<Ballot>> = pages
+            .iter()
+            .map(|page| page.as_ref().map(|page| page.head.floor))
+            .collect();
+        let still = floors
+            .iter()
+            .zip(&known_floors)
+            .all(|(now, known)| now.is_none() || now == known);
+        if missing == 0 || still && !lacks_values {
+            return Ok(pages);
+        }
+        known_floors = floors;
+    }
+    let silent = voters(ring)
+        .filter(|&node| front.transport.is_suspected(node))
+        .map(|node| shown(front, node))
+        .collect();
+    let reason = "while a node is missing, others keep moving records to their homes; try again".to_owned();
+    let nodes = voters(ring).count();
+    let answered = nodes - ring.may_be_missing();
+    Err(OpError::Unavailable {
+        answered,
+        needed: answered,
+        of: nodes,
+        silent,
+        reason,
+    })
+}
+
+fn voters(ring: &Ring) -> impl Iterator<Item = usize> {
+    (0..ring.backends().len()).filter(|&node| ring.is_voter(node))
+}
+
+/// Why a node is not expected to answer with anything that counts, if it is not.
+fn why_away(front: &Front, node: usize) -> Option<&'static str> {
+    if !front.ring.is_voter(node) {
+        return Some("it is joining the ring");
+    }
+    if front.transport.is_suspected(node) {
+        return Some("suspected to be away");
+    }
+    front.transport.status(node).0.standing.and_then(why_not_voting)
+}
+
+async fn page(
+    front: &Front,
+    node: usize,
+    range: &ScanRange,
+    tell: Partitions,
+    limit: usize,
+) -> Result<ScanPage, String> {
+    let text = |name: &str| Key::data(name).as_text().to_owned();
+    let range = scan::ScanRange {
+        prefix: text(&range.prefix),
+        after: range.after.as_deref().map(text),
+        reverse: range.reverse,
+        tell,
+    };
+    let limit = u32::try_from(limit).unwrap_or(u32::MAX);
+    let page = front.transport.scan(node, range, limit).await.map_err(|e| e.reason)?;
+    // The records of a node that does not vote prove nothing.
+    why_not_voting(page.head.standing).map_or(Ok(page), |why| Err(why.to_owned()))
+}
+
+fn too_few(front: &Front, pages: &[Result<ScanPage, String>]) -> OpError {
+    let nodes = voters(&front.ring).count();
+    let failed: Vec<_> = voters(&front.ring)
+        .filter_map(|node| pages[node].as_ref().err().map(|e| (node, e)))
+        .collect();
+    let reason = failed
+        .iter()
+        .map(|(node, e)| format!("{}: {e}", shown(front, *node)))
+        .collect::<Vec<_>>()
+        .join("; ");
+    OpError::Unavailable {
+        answered: nodes - failed.len(),
+        needed: nodes - front.ring.may_be_missing(),
+        of: nodes,
+        silent: failed.iter().map(|(node, _)| shown(front, *node)).collect(),
+        reason,
+    }
+}
+
+pub(super) fn shown(front: &Front, node: usize) -> String {
+    front.ring.backends()[node].to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_asked_for_its_share_and_some() {
+        assert_eq!(page_limit(PARTITIONS, 100), 100 + 16);
+        assert_eq!(page_limit(PARTITIONS / 2, 1_000), 500 + 3 * 15 + 16);
+        assert_eq!(page_limit(PARTITIONS / 2, 1), 16);
+    }
+}

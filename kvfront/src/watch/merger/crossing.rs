@@ -1,0 +1,161 @@
+//! How a merger goes on under the next ring document.
+//!
+//! Until a change completes, whatever is chosen is on a majority of the old list, so the merger only has to renumber its nodes. Afterwards
+//! the new list may have only copies of it, and feeds do not show copies. All such versions lie at or below the document's bar:
+//!
+//! - Feeds neither prove nor refute them, because the list that chose them is unknown. Their keys are settled.
+//! - One of them may still be unread in an old node's feed. So nothing is said to follow the last delivery until enough of those feeds
+//!   were read to an end that they reached in the joint phase or later. If too few of them can be read, continuity is lost.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use register::{Ballot, Key};
+
+use super::super::open_key::{OpenKey, Settle};
+use super::super::position::{Cursor, RingMark};
+use super::super::ring_view::RingView;
+use super::Merger;
+use super::feed::FeedProgress;
+use crate::ring::Preference;
+
+/// What is left to do about a ring that another has replaced. Nodes are the hashes of their names.
+#[derive(Debug)]
+pub(super) struct Crossing {
+    /// The last document of that ring that the watcher knew.
+    number: u64,
+    /// Its members, except those with a hole in their feed. Listing cannot fill that: they drop what is no longer theirs.
+    members: Vec<u64>,
+    /// So many of them share a node with every quorum.
+    cover: usize,
+    /// Those whose feeds have shown all that they accepted before the joint phase.
+    read: HashSet<u64>,
+}
+
+impl Crossing {
+    /// Of a position, if the ring has changed since. One without a mark is from the first ring, and does not say how many feeds suffice.
+    pub(super) fn resumed(ring: &RingView, mark: Option<RingMark>, cursors: &[(u64, Cursor)]) -> Option<Self> {
+        let mark = mark.unwrap_or(RingMark {
+            number: 1,
+            members: cursors.len(),
+            cover: cursors.len().max(1),
+        });
+        (mark.number < ring.formed_at).then(|| Self {
+            number: mark.number,
+            members: cursors.iter().take(mark.members).map(|(name, _)| *name).collect(),
+            cover: mark.cover,
+            read: HashSet::new(),
+        })
+    }
+
+    pub(super) fn note_read(&mut self, name_hash: u64) {
+        if self.members.contains(&name_hash) {
+            self.read.insert(name_hash);
+        }
+    }
+
+    pub(super) fn note_hole(&mut self, name_hash: u64) {
+        if !self.read.contains(&name_hash) {
+            self.members.retain(|member| *member != name_hash);
+        }
+    }
+
+    fn is_read(&self) -> bool {
+        self.read.len() >= self.cover
+    }
+}
+
+impl Merger {
+    /// Goes on under a later document. Settles that were running are due again.
+    pub(in crate::watch) fn move_to(
+        &mut self,
+        now_ms: u64,
+        ring: RingView,
+        preference_of: impl Fn(&Key) -> Arc<Preference>,
+    ) {
+        let before = std::mem::replace(&mut self.ring, ring);
+        let ring = &self.ring;
+        if self.crossing.is_none() && before.number < ring.formed_at {
+            let mut crossing = Crossing {
+                number: before.number,
+                members: before.members(),
+                cover: before.cover(),
+                read: HashSet::new(),
+            };
+            for feed in &self.feeds {
+                // The document before the one that completes a change is joint.
+                if feed.read_under + 1 >= ring.formed_at {
+                    crossing.note_read(feed.name_hash);
+                } else if feed.before_hole.is_some() || feed.cursor.is_none() {
+                    crossing.note_hole(feed.name_hash);
+                }
+            }
+            self.crossing = Some(crossing);
+        }
+
+        let mut feeds: Vec<Option<FeedProgress>> = std::mem::take(&mut self.feeds).into_iter().map(Some).collect();
+        for (node, view) in ring.nodes.iter().enumerate() {
+            let known = before.node(view.name_hash).and_then(|old| feeds[old].take());
+            let joining = || FeedProgress::joining(view.name_hash, ring.joined_at(node, before.number));
+            self.feeds.push(known.unwrap_or_else(joining));
+        }
+
+        let numbers: Vec<Option<usize>> = before.nodes.iter().map(|node| ring.node(node.name_hash)).collect();
+        let renumber = |node: &mut usize| numbers[*node].map(|number| *node = number).is_some();
+        for recent in &mut self.recent {
+            recent.acceptances.retain_mut(|(node, _)| renumber(node));
+        }
+        for (key, open_key) in &mut self.open {
+            open_key.preference = preference_of(key);
+            open_key.bar = ring.bar;
+            for seen in open_key.versions.values_mut() {
+                seen.acceptances.retain_mut(|acceptance| renumber(&mut acceptance.node));
+            }
+            if open_key.settle == Settle::Running {
+                open_key.settle = Settle::Due(now_ms);
+                self.wakes.insert((now_ms, key.clone()));
+            }
+            self.ready.push_back(key.clone());
+        }
+    }
+
+    /// Whether changes of an earlier ring may never be shown, if only the nodes for which `is_readable` holds show their feeds.
+    pub(in crate::watch) fn is_cut_off(&self, is_readable: impl Fn(usize) -> bool) -> bool {
+        self.crossing.as_ref().is_some_and(|crossing| {
+            let counts = |name: &&u64| crossing.read.contains(name) || self.ring.node(**name).is_some_and(&is_readable);
+            // Nothing is known of the nodes of a ring in between.
+            crossing.number < self.ring.formed_from || crossing.members.iter().filter(counts).count() < crossing.cover
+        })
+    }
+
+    /// A version up to this may have been chosen without any feed having shown it yet.
+    pub(super) fn hidden_up_to(&self) -> Ballot {
+        match &self.crossing {
+            Some(crossing) if !crossing.is_read() => self.ring.bar,
+            _ => Ballot::ZERO,
+        }
+    }
+
+    /// Ends the crossing once all that it brought is decided: only then may a position leave the earlier ring out.
+    pub(super) fn end_crossing(&mut self) {
+        let is_decided = |open_key: &OpenKey| open_key.versions.range(..=self.ring.bar).all(|(_, seen)| seen.idle);
+        if self.crossing.as_ref().is_some_and(Crossing::is_read) && self.open.values().all(is_decided) {
+            self.crossing = None;
+        }
+    }
+
+    /// Moves the cursors of the members to the front, and returns the mark that says so.
+    pub(super) fn mark(&self, cursors: &mut [(u64, Cursor)]) -> RingMark {
+        let is_member = |name: u64| match &self.crossing {
+            Some(crossing) => crossing.members.contains(&name),
+            None => self.ring.node(name).is_some_and(|node| self.ring.nodes[node].is_member),
+        };
+        cursors.sort_by_key(|(name, _)| !is_member(*name));
+        let members = cursors.partition_point(|(name, _)| is_member(*name));
+        let (number, cover) = match &self.crossing {
+            Some(crossing) => (crossing.number, crossing.cover),
+            None => (self.ring.number, self.ring.cover()),
+        };
+        RingMark { number, members, cover }
+    }
+}
