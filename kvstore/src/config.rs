@@ -48,7 +48,7 @@ pub struct Config {
     pub max_clock_skew_ms: u64,
 
     /// 1: forget at start which ring (BACKENDS and RF of the kvfronts) this node belongs to, and take the next kvfront's; only for a start
-    /// after these were changed on purpose everywhere
+    /// after these were changed on purpose everywhere, and rejected once `dronedispatch ring` has changed the ring
     #[arg(
         long,
         env = "ADOPT_RING",

@@ -22,6 +22,8 @@ pub mod http;
 mod node;
 mod serve;
 pub mod storage;
+#[cfg(test)]
+mod test_documents;
 
 pub use config::Config;
 pub use node::Node;

@@ -56,7 +56,7 @@ impl Node {
         );
         let ring_refusals = metrics.register(
             "ring_refusals",
-            "Messages from another ring (other BACKENDS or RF)",
+            "Messages from another ring (other BACKENDS or RF, or another ring document)",
             Counter::default(),
         );
         let clock_offset_ms = metrics.register(

@@ -1,15 +1,21 @@
 //! The real program, killed in the middle of writing.
 
+#[path = "../src/test_documents.rs"]
+mod test_documents;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use register::hashing::{HashTree, partition_of};
 use register::membership::{NodeRequest, NodeStatus, Peer};
-use register::message::{NodeEnvelope, NodeEnvelopeReply};
-use register::{Ballot, Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request, Standing};
+use register::message::{HashReply, HashRequest, NodeEnvelope, NodeEnvelopeReply, RingReply, RingRequest};
+use register::ring::{Adoption, Stage};
+use register::{Ballot, Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request, Standing, State};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use service::testing::Process;
+use test_documents::{adoption, epoch};
 use tokio::process::Command;
 
 /// Time limit of every request.
@@ -188,4 +194,132 @@ async fn what_a_node_was_told_of_itself_survives_kill_9() {
     assert_eq!(ask_node(&running, NodeRequest::Status).await, filling.after_restart());
     let reply = read_after(&running, Request::Read).await;
     assert!(matches!(reply, Reply::Failed { .. }), "it is not filled yet: {reply:?}");
+}
+
+async fn ask_ring(running: &Process, adoption: Option<Adoption>) -> RingReply {
+    let message = RingRequest {
+        clock: now(),
+        sender: 1,
+        epoch: epoch(3),
+        adoption,
+    };
+    ask(running, "/internal/ring", &message).await
+}
+
+/// Admits a new node, and copies records to it under document 2. Returns their keys and their ballot.
+async fn copy_to(running: &Process, records: u64) -> (Vec<Key>, Ballot) {
+    let incarnation = ask_node(running, NodeRequest::Status).await.incarnation;
+    ask_node(running, NodeRequest::Admit { incarnation, commit: 0 }).await;
+    ask_ring(running, Some(adoption(2, Stage::Copying, &[]))).await;
+    let ballot = Ballot {
+        time: now(),
+        incarnation: 9,
+    };
+    let state = State {
+        value: Some("1".repeat(256).into()),
+        version: ballot,
+        fence: 0,
+        expires_at_ms: None,
+        lineage: register::Lineage::default(),
+    };
+    let copy = Request::Copy { ballot, state };
+    let keys: Vec<_> = (0..records).map(|number| Key::data(&format!("key-{number}"))).collect();
+    for keys in keys.chunks(4_000) {
+        let envelope = Envelope {
+            clock: now(),
+            sender: 1,
+            epoch: epoch(2),
+            requests: keys.iter().map(|key| (key.clone(), copy.clone())).collect(),
+        };
+        let _: EnvelopeReply = ask(running, "/internal/exchange", &envelope).await;
+    }
+    (keys, ballot)
+}
+
+/// Records of the node that is killed while it sweeps: enough for some thirty steps.
+const SWEPT_RECORDS: u64 = 20_000;
+
+#[tokio::test]
+async fn a_sweep_survives_kill_9() {
+    let dir = tempfile::tempdir().unwrap();
+    let db_file = dir.path().join("kv.db");
+    let mut running = start(&db_file).await;
+    let (keys, ballot) = copy_to(&running, SWEPT_RECORDS).await;
+    let (kept, taken): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| partition_of(key).is_multiple_of(4));
+    let mut tree = HashTree::default();
+    for key in &kept {
+        tree.change(key, Ballot::ZERO, ballot);
+    }
+
+    let mut reply = ask_ring(&running, Some(adoption(3, Stage::Settled, &taken))).await;
+    assert_eq!(reply.records, SWEPT_RECORDS);
+    // It is killed as soon as it has dropped something, twice. Then it may finish.
+    for kills_left in [2, 1, 0] {
+        let (before, deadline) = (reply.records, Instant::now() + PATIENCE);
+        while reply.stale_partitions > 0 && (kills_left == 0 || reply.records == before) {
+            assert!(Instant::now() < deadline, "the sweep does not advance: {reply:?}");
+            reply = ask_ring(&running, None).await;
+        }
+        running.kill().await;
+        running = start(&db_file).await;
+        let seen = reply.records;
+        reply = ask_ring(&running, None).await;
+        assert!(reply.records <= seen, "{} records after {seen}", reply.records);
+        let roots = HashRequest {
+            clock: now(),
+            sender: 1,
+            epoch: epoch(3),
+            partitions: None,
+        };
+        let roots: HashReply = ask(&running, "/internal/hashes", &roots).await;
+        assert!(roots.hashes == tree.roots(), "with {kills_left} kills left");
+    }
+    assert_eq!((reply.records, reply.stale_partitions), (kept.len() as u64, 0));
+}
+
+/// Measures the real program, because the steps of the unit tests' sweep are tiny:
+/// `RECORDS=1000000 cargo test --release -p kvstore --test kill speed -- --ignored --nocapture`
+#[tokio::test]
+#[ignore = "a measurement"]
+async fn speed_of_copies_adoption_and_sweep() {
+    let records = std::env::var("RECORDS").map_or(1_000_000, |records| records.parse().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let bytes = || -> u64 {
+        let files = std::fs::read_dir(dir.path()).unwrap();
+        files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
+    };
+    let running = start(&dir.path().join("kv.db")).await;
+    let began = Instant::now();
+    let (keys, _) = copy_to(&running, records).await;
+    println!("copied {records} records in {:?}: {} bytes", began.elapsed(), bytes());
+    let (taken, kept): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| partition_of(key) % 5 < 2);
+    let told = adoption(3, Stage::Settled, &taken);
+    let began = Instant::now();
+    let mut reply = ask_ring(&running, Some(told)).await;
+    println!("adopted in {:?}", began.elapsed());
+    let client = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build().unwrap();
+    let (url, mut puts, mut dropped_after) = (format!("{}/kv/{}", running.url, kept[0].name()), Vec::new(), None);
+    while reply.stale_partitions > 0 {
+        for _ in 0..10 {
+            let sent = Instant::now();
+            let put = client.put(&url).body(r#"{"value":1}"#).send().await.unwrap();
+            assert!(put.status().is_success());
+            puts.push(sent.elapsed());
+        }
+        reply = ask_ring(&running, None).await;
+        if reply.records == kept.len() as u64 {
+            dropped_after.get_or_insert_with(|| began.elapsed());
+        }
+    }
+    let (ended_after, dropped) = (began.elapsed(), taken.len());
+    println!(
+        "dropped {dropped} after {dropped_after:?}, ended after {ended_after:?}: {} bytes",
+        bytes()
+    );
+    puts.sort();
+    let [median, p99, most] = [50, 99, 100].map(|percent| puts[(puts.len() - 1) * percent / 100]);
+    println!(
+        "{} puts meanwhile: median {median:?}, p99 {p99:?}, at most {most:?}",
+        puts.len()
+    );
 }

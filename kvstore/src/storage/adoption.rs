@@ -15,7 +15,7 @@ use super::node_job::check_peers;
 use super::node_row;
 use super::placement::{Placement, RingState};
 use super::rows::{self, ListedRow};
-use super::sweep::Sweep;
+use super::sweep_state::Sweep;
 use super::writer::{Writer, not_written};
 
 impl Writer {

@@ -45,6 +45,7 @@ mod rows;
 mod schema;
 mod shared;
 mod sweep;
+mod sweep_state;
 #[cfg(test)]
 mod tests;
 mod thread;

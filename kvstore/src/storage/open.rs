@@ -4,12 +4,13 @@
 //! SQLite database or is damaged, another program's database, and a database written by a newer version. Nothing is written to a file
 //! before these checks are done.
 
+mod error;
 #[cfg(test)]
 mod tests;
 
 use std::fs::File;
 use std::io::{ErrorKind, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
@@ -25,6 +26,8 @@ use super::placement::Placement;
 use super::reader::THREADS;
 use super::schema::{self, APPLICATION_ID, OLDEST_VERSION, SCHEMA_VERSION};
 
+pub use error::OpenError;
+
 /// How long the integrity check at start may take. It covers only part of a large database. The start also reads the keys and ballots of
 /// all records to build the hash tree. Damage found later fails only the request that runs into it.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -37,148 +40,6 @@ const STATEMENT_CACHE: usize = 32;
 const WRITER_CACHE: i64 = -12 * 1024;
 /// Size of each reader's page cache. SQLite empties it after every commit of the writer, so a large one would only take memory.
 const READER_CACHE: i64 = -256;
-
-/// A database that cannot be used. Each message names the file and says what to do.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    /// The secret or a certificate cannot be used.
-    #[error(transparent)]
-    Setting(#[from] service::settings::SettingError),
-    /// There is no such directory.
-    #[error(
-        "DB_FILE {path:?}: the directory {dir:?} does not exist; create it (or mount the volume there), or set DB_FILE to another place"
-    )]
-    NoDirectory {
-        /// The database file.
-        path: PathBuf,
-        /// The missing directory.
-        dir: PathBuf,
-    },
-    /// The directory or the file cannot be written.
-    #[error(
-        "DB_FILE {path:?}: cannot be written ({source}); give this user write permission on the file and its directory"
-    )]
-    NotWritable {
-        /// The database file.
-        path: PathBuf,
-        /// What the system said.
-        source: std::io::Error,
-    },
-    /// Another process uses it.
-    #[error("DB_FILE {path:?}: in use by another kvstore; stop that one, or give each its own DB_FILE")]
-    InUse {
-        /// The database file.
-        path: PathBuf,
-    },
-    /// It is not a database of kvstore.
-    #[error("DB_FILE {path:?}: {what}; it was left untouched. Set DB_FILE to another file, or move this one away")]
-    Foreign {
-        /// The database file.
-        path: PathBuf,
-        /// What it is instead.
-        what: String,
-    },
-    /// It was written by another version of this program.
-    #[error(
-        "DB_FILE {path:?}: has schema version {found}, this program knows {OLDEST_VERSION} to {SCHEMA_VERSION}; use the program that wrote it"
-    )]
-    OtherSchema {
-        /// The database file.
-        path: PathBuf,
-        /// Its schema version.
-        found: i32,
-    },
-    /// `ADOPT_RING` was given to a node that has a ring document.
-    #[error(
-        "ADOPT_RING is 1, but DB_FILE {path:?} holds ring document {number} as node {name}; it applies only to a ring that has never been \
-         changed. Start without ADOPT_RING, and change the ring with `dronedispatch ring`"
-    )]
-    HasDocument {
-        /// The database file.
-        path: PathBuf,
-        /// The number of its document.
-        number: u64,
-        /// The node's name there.
-        name: Arc<str>,
-    },
-    /// It is damaged.
-    #[error(
-        "DB_FILE {path:?}: the database is damaged ({detail}); keep it for inspection: move all files that begin with its name away, \
-         and start with an empty disk, or restore a backup"
-    )]
-    Corrupt {
-        /// The database file.
-        path: PathBuf,
-        /// What the check found.
-        detail: String,
-    },
-    /// A file cannot be read or written for another reason.
-    #[error("DB_FILE: {path:?}: {source}")]
-    Io {
-        /// The file.
-        path: PathBuf,
-        /// What the system said.
-        source: std::io::Error,
-    },
-    /// The writer's thread cannot be started.
-    #[error("cannot start the storage writer: {source}")]
-    Thread {
-        /// What the system said.
-        source: std::io::Error,
-    },
-    /// The database cannot be reopened after a failed sync.
-    #[error(
-        "DB_FILE {path:?}: the disk has failed to write, and another program has the database open; close it, so that this one can begin anew"
-    )]
-    HeldOpen {
-        /// The database file.
-        path: PathBuf,
-    },
-    /// Any other SQLite error.
-    #[error("DB_FILE {path:?}: {source}")]
-    Sqlite {
-        /// The database file.
-        path: PathBuf,
-        /// What SQLite said.
-        source: rusqlite::Error,
-    },
-}
-
-impl OpenError {
-    /// Maps an SQLite error to what it means for the database.
-    pub(crate) fn of_sqlite(path: &Path, source: rusqlite::Error) -> Self {
-        let path = path.to_owned();
-        match source.sqlite_error_code() {
-            Some(ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt) => Self::Corrupt {
-                path,
-                detail: source.to_string(),
-            },
-            _ => Self::Sqlite { path, source },
-        }
-    }
-
-    /// Maps an error of the heap, or of the database beside it.
-    pub(crate) fn of_heap(path: &Path, source: HeapError) -> Self {
-        let corrupt = |detail| Self::Corrupt {
-            path: path.to_owned(),
-            detail,
-        };
-        match source {
-            HeapError::Sqlite(rusqlite::Error::QueryReturnedNoRows) => {
-                corrupt("the node's own row is missing".to_owned())
-            }
-            HeapError::Sqlite(rusqlite::Error::FromSqlConversionFailure(_, _, what)) => corrupt(what.to_string()),
-            HeapError::Sqlite(other) => Self::of_sqlite(path, other),
-            HeapError::Io { path: file, source } => match source.kind() {
-                ErrorKind::NotFound => corrupt(format!("{file:?} is missing")),
-                ErrorKind::UnexpectedEof => corrupt(format!("{file:?} ends too early")),
-                ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => Self::NotWritable { path: file, source },
-                _ => Self::Io { path: file, source },
-            },
-            damage => corrupt(damage.to_string()),
-        }
-    }
-}
 
 /// An open database, with the lock that keeps other processes out.
 #[derive(Debug)]

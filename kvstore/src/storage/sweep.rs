@@ -1,6 +1,6 @@
 //! The sweep: dropping the records of stale partitions, in steps between the batches of requests.
 //!
-//! It walks table `keys` and deletes the stale ones without reading their records. Then it compacts the heap, and at last it empties the
+//! It walks table `keys` and deletes the stale ones without reading their records. Then it compacts the heap if that is worthwhile, and at last it empties the
 //! stored set of stale partitions. Nothing else of it is stored: after a restart it walks again from the first key.
 //!
 //! No stale key can appear behind the walk, because every write to one fails. The hash tree is not kept up meanwhile: readers see zeros for
@@ -19,6 +19,7 @@ use super::heap::{HeapChanges, LiveRecords};
 use super::job::{CommitError, Job};
 use super::placement::Placement;
 use super::rows::{self, ListedRow};
+use super::sweep_state::{Step, Sweep};
 use super::writer::{Writer, not_written};
 
 /// Most keys that one step looks at.
@@ -31,34 +32,6 @@ const COMPACTED_AT_ONCE: u64 = if cfg!(test) { 1_024 } else { 512 * 1024 };
 const MAX_PAUSE: Duration = Duration::from_millis(20);
 /// Pause after a step that failed.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-/// How far the sweep has come since the files were opened.
-#[derive(Debug, Default)]
-pub(super) struct Sweep {
-    next: Step,
-    dropped: u64,
-    began: Option<Instant>,
-}
-
-#[derive(Debug, Clone)]
-enum Step {
-    /// Drop stale records after this key.
-    Drop {
-        after: String,
-    },
-    /// Compact the segments up to this one. Later ones hold copies and new records.
-    Compact {
-        last: u64,
-    },
-    End,
-}
-
-impl Default for Step {
-    fn default() -> Self {
-        // Every key is above the empty text.
-        Self::Drop { after: String::new() }
-    }
-}
 
 impl Store {
     /// Sweeps whenever partitions are stale, until `shutdown`. Each step is followed by a pause as long as the step, which leaves the writer
@@ -117,9 +90,10 @@ impl Writer {
         }
         Ok(match last {
             Some(after) => Step::Drop { after },
-            None => Step::Compact {
+            None if self.heap.is_wasteful(self.shared.view.live_bytes()) => Step::Compact {
                 last: self.heap.last_segment(),
             },
+            None => Step::End,
         })
     }
 
@@ -163,7 +137,7 @@ impl Writer {
 
     /// Compacts a portion. It needs room for copies, so on a full disk the sweep ends without it, and later writes clean the heap.
     fn compact(&mut self, last: u64) -> Step {
-        if !self.heap.is_wasteful(self.shared.view.live_bytes()) || self.heap.is_cleaned_through(last) {
+        if self.heap.is_cleaned_through(last) {
             return Step::End;
         }
         self.heap.compact_next(COMPACTED_AT_ONCE, last);

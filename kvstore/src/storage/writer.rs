@@ -26,7 +26,7 @@ use super::open;
 use super::placement::Placement;
 use super::rows::{self, KeyChange, Stored};
 use super::shared::Shared;
-use super::sweep::Sweep;
+use super::sweep_state::Sweep;
 
 /// The thread's state.
 pub(crate) struct Writer {

@@ -3,6 +3,7 @@
 mod cluster;
 mod internal;
 mod kv;
+mod ring;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -12,7 +12,7 @@
 //! - **Nothing visible is overwritten.** Only the bytes of a transaction that failed are.
 //! - **Cleaning**: when more than half of the bytes are garbage, the live records of the oldest segment are appended again, in small
 //!   portions. The next mark then deletes the file. If changes are spread evenly, four out of five records there have been replaced by
-//!   then. After a mass deletion the same is done on request (*compaction*), down to a fifth of garbage.
+//!   then. After a mass deletion the same is done on request for all segments (*compaction*).
 
 mod clean;
 mod error;

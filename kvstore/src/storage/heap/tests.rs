@@ -65,7 +65,13 @@ impl Bench {
             items: 2,
             bytes: 1 << 20,
         };
-        let view = View::new(limits, Unapplied::none(NodeRow::blank(1)), found.index, fingerprints);
+        let view = View::new(
+            limits,
+            Unapplied::none(NodeRow::blank(1)),
+            found.index,
+            fingerprints,
+            Arc::default(),
+        );
         Self {
             dir,
             connection,

@@ -68,7 +68,10 @@ async fn a_walk_goes_on_until_it_finds_something() {
     let far_away = 1_000_000;
     let requests = (0..ROWS).map(|number| (Key::data(&format!("{number:05}")), ending(1, far_away)));
     store.decide(EPOCH, requests.collect()).await.unwrap();
-    store.decide(EPOCH, vec![(Key::data("last"), tombstone(1))]).await.unwrap();
+    store
+        .decide(EPOCH, vec![(Key::data("last"), tombstone(1))])
+        .await
+        .unwrap();
     let ended = List::Ended {
         after_commit: 0,
         expired_at_ms: 5,
@@ -129,7 +132,10 @@ async fn lists_are_found_by_their_indexes() {
 
 async fn told(store: &Store, after: u64, limit: usize) -> (Vec<(u64, String)>, u64, bool) {
     let incarnation = store.progress().incarnation;
-    let page = store.changes(EPOCH, incarnation, after, limit, Duration::ZERO).await.unwrap();
+    let page = store
+        .changes(EPOCH, incarnation, after, limit, Duration::ZERO)
+        .await
+        .unwrap();
     let changes = page.changes.iter();
     let changes = changes.map(|change| {
         (
@@ -253,7 +259,10 @@ async fn a_damaged_record_is_left_out_of_walks() {
         .sql("INSERT INTO keys (key, ended_commit) VALUES ('dbad', 1)")
         .await;
     store
-        .decide(EPOCH, vec![(Key::data("a"), tombstone(1)), (Key::data("c"), tombstone(1))])
+        .decide(
+            EPOCH,
+            vec![(Key::data("a"), tombstone(1)), (Key::data("c"), tombstone(1))],
+        )
         .await
         .unwrap();
     let ended = List::Ended {

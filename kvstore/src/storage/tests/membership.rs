@@ -297,6 +297,7 @@ async fn a_node_keeps_to_its_ring_until_told_to_forget_it() {
     let own = RingError {
         own: EPOCH,
         sender: other,
+        document: None,
     };
     assert_eq!(store.compare_ring(other), Err(own));
     assert_eq!(store.node(NodeRequest::Status, other).await, Err(StoreError::Ring(own)));

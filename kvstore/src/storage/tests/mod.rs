@@ -1,25 +1,30 @@
 //! Tests of the whole store on real files.
 
+mod adoption;
 mod durability;
 mod failures;
 mod group_commit;
 mod lists;
 mod log;
 mod membership;
+mod migration;
 mod model;
 mod serving;
 mod speed;
+mod sweep;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use proptest::prelude::*;
 use register::message::{Held, List, PageReply};
+use register::ring::Stage;
 use register::{Ballot, HlcTime, Standing, State, acceptor};
 use service::metrics::Metrics;
 use tempfile::TempDir;
 
 use super::*;
+use crate::test_documents::{adoption, epoch, layout};
 use service::clock::system_clock;
 
 /// Deadline of every wait in these tests.
@@ -74,12 +79,56 @@ impl Bench {
 }
 
 /// The ring of these tests.
-const EPOCH: Epoch = Epoch(7);
+const EPOCH: Epoch = epoch(1);
+
+/// The epoch of a coordinator that knows the node's document.
+fn own_epoch(store: &Store) -> Epoch {
+    store.progress().epoch.unwrap_or(EPOCH)
+}
+
+async fn adopt(store: &Store, adoption: Adoption) -> RingState {
+    let state = store.ring(Some(adoption)).await.unwrap();
+    assert_eq!(state.rejected, None);
+    state
+}
+
+/// The settled document that removes the node.
+fn removal(number: u64) -> Adoption {
+    let mut removal = adoption(number, Stage::Settled, &[]);
+    removal.document.ring = layout(&["b"]);
+    removal.keeps = register::scan::Partitions::default();
+    removal
+}
+
+async fn sweep(store: &Store) {
+    while store.sweep_step().await.unwrap() {}
+}
+
+fn copy(time: u64, value: &str) -> Request {
+    let ballot = ballot(time);
+    let state = state(value, ballot);
+    Request::Copy { ballot, state }
+}
+
+/// The keys of a whole list.
+async fn listed(store: &Store, list: List) -> Vec<Key> {
+    let page = store.page(list, 10_000).await.unwrap();
+    assert!(page.end);
+    page.records.into_iter().map(|record| record.key).collect()
+}
+
+fn keys_with(prefix: &str) -> List {
+    List::Keys {
+        prefix: prefix.to_owned(),
+        after: None,
+        reverse: false,
+    }
+}
 
 async fn admit(store: &Store) {
     let incarnation = store.progress().incarnation;
     let (done, status) = store
-        .node(NodeRequest::Admit { incarnation, commit: 0 }, EPOCH)
+        .node(NodeRequest::Admit { incarnation, commit: 0 }, own_epoch(store))
         .await
         .unwrap();
     assert!(done && status.standing == Standing::Voting, "{status:?}");
@@ -126,13 +175,18 @@ fn hint(time: u64, value: &str) -> Request {
 }
 
 async fn one(store: &Store, key: &Key, request: Request) -> Reply {
-    store.decide(EPOCH, vec![(key.clone(), request)]).await.unwrap().pop().unwrap()
+    store
+        .decide(own_epoch(store), vec![(key.clone(), request)])
+        .await
+        .unwrap()
+        .pop()
+        .unwrap()
 }
 
 /// The answers to a coordinator that reads these keys in full.
 async fn read(store: &Store, keys: &[Key]) -> Vec<Reply> {
     let reads: Vec<_> = keys.iter().map(|key| (key.clone(), Request::Read)).collect();
-    store.answer(EPOCH, &reads).await.unwrap()
+    store.answer(own_epoch(store), &reads).await.unwrap()
 }
 
 async fn held(store: &Store, key: &Key) -> Held {

@@ -1,9 +1,11 @@
-//! The store against a model: the pure acceptor and the pure membership rules, applied to a map.
+//! The store against a model: the pure acceptor and the pure rules of membership and ring, applied to a map.
 
 use std::collections::BTreeMap;
 
 use register::hashing::{HashTree, leaf_of};
 use register::membership::{self, DropRecords, Peer};
+use register::ring::{self, Place, RingRules};
+use register::scan::Partitions;
 
 use super::*;
 
@@ -12,6 +14,9 @@ enum Step {
     Decide(Vec<(u8, Request)>),
     Read(u8),
     Node(RequestKind),
+    Adopt(NextDocument),
+    /// Up to this many steps of the sweep.
+    Sweep(u8),
     Reopen,
     /// The process dies, and the next one opens the files as they are.
     Crash,
@@ -26,6 +31,30 @@ enum RequestKind {
     Refill { above: u64, if_commit_below: Option<u64> },
     Raise { floor: u64 },
     Vote { right: bool },
+}
+
+/// What the next ring document says.
+#[derive(Debug, Clone)]
+struct NextDocument {
+    stage: Stage,
+    taken: Vec<u8>,
+    is_member: bool,
+    bar: u64,
+    floor: u64,
+}
+
+fn next_documents() -> impl Strategy<Value = NextDocument> {
+    let stages = prop::sample::select(vec![Stage::Settled, Stage::Settled, Stage::Copying, Stage::Joint]);
+    let taken = proptest::collection::vec(0..RING_KEY, 0..5);
+    (stages, taken, prop::bool::weighted(0.9), 1u64..8, 1u64..8).prop_map(|(stage, taken, is_member, bar, floor)| {
+        NextDocument {
+            stage,
+            taken,
+            is_member,
+            bar,
+            floor,
+        }
+    })
 }
 
 fn request_kinds() -> impl Strategy<Value = RequestKind> {
@@ -70,6 +99,7 @@ fn requests() -> impl Strategy<Value = Request> {
         1 => times.clone().prop_map(|time| accept(time, &"x".repeat(LARGE))),
         1 => times.clone().prop_map(|time| accept(time, &"y".repeat(5_000))),
         1 => times.clone().prop_map(install),
+        2 => times.clone().prop_map(|time| copy(time, &time.to_string())),
         1 => times.clone().prop_map(|time| Request::Forget { ballot: ballot(time) }),
         1 => times.clone().prop_map(|time| Request::Retire { ballot: ballot(time) }),
         1 => times.prop_map(|time| Request::Collect { ballot: ballot(time) }),
@@ -78,22 +108,33 @@ fn requests() -> impl Strategy<Value = Request> {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
-        16 => proptest::collection::vec((0u8..6, requests()), 1..6).prop_map(Step::Decide),
-        4 => (0u8..4).prop_map(Step::Read),
+        16 => proptest::collection::vec((0..=RING_KEY, requests()), 1..6).prop_map(Step::Decide),
+        4 => (0..=RING_KEY).prop_map(Step::Read),
         3 => request_kinds().prop_map(Step::Node),
+        3 => next_documents().prop_map(Step::Adopt),
+        4 => (1u8..9).prop_map(Step::Sweep),
         1 => Just(Step::Reopen),
         1 => Just(Step::Crash),
     ];
     proptest::collection::vec(step, 1..50)
 }
 
+/// The last of the keys is one of the ring's own.
+const RING_KEY: u8 = 6;
+
 fn name(key: u8) -> Key {
-    Key::data(&key.to_string())
+    if key == RING_KEY {
+        Key::ring("own")
+    } else {
+        Key::data(&key.to_string())
+    }
 }
 
 /// The expected state of the store.
 struct Model {
     status: NodeStatus,
+    place: Option<Place>,
+    /// Without stale ones.
     records: BTreeMap<u8, (register::Record, u64)>,
     /// The states accepted since the feed began: commit, key, ballot.
     feed: Vec<(u64, u8, Ballot)>,
@@ -101,15 +142,65 @@ struct Model {
 }
 
 impl Model {
+    fn epoch(&self) -> Epoch {
+        self.status.epoch.unwrap_or(EPOCH)
+    }
+
+    fn adoption(&self, next: &NextDocument) -> Adoption {
+        let number = self.place.as_ref().map_or(1, |place| place.document.number) + 1;
+        let taken: Vec<_> = next.taken.iter().copied().map(name).collect();
+        let mut told = if next.is_member {
+            adoption(number, next.stage, &taken)
+        } else {
+            removal(number)
+        };
+        (told.document.bar, told.document.floor) = (ballot(next.bar), ballot(next.floor));
+        told
+    }
+
+    /// Takes a document. `fresh` is the new incarnation, if the node needs one.
+    fn adopt(&mut self, told: &Adoption, fresh: u64) -> Result<(), ring::AdoptionError> {
+        let adopted = ring::adopt(&self.status, self.place.as_ref(), told, fresh)?.unwrap();
+        self.records
+            .retain(|key, _| *key != RING_KEY && !adopted.place.is_stale(&name(*key)));
+        self.take_status(adopted.status);
+        self.place = Some(adopted.place);
+        Ok(())
+    }
+
+    fn take_status(&mut self, status: NodeStatus) {
+        if status.incarnation != self.status.incarnation {
+            self.feed.clear();
+            self.feed_after = self.status.commit;
+        }
+        self.status = status;
+    }
+
+    /// The store decides when its sweep ends. A record that it left behind would show from then on.
+    fn follow_sweep(&mut self, store: &Store) {
+        if let Some(place) = &mut self.place
+            && store.placement().stale_partitions() == 0
+        {
+            place.stale = Partitions::default();
+        }
+    }
+
     fn decide(&mut self, key: u8, request: &Request) -> Reply {
+        if self.place.as_ref().is_some_and(|place| place.is_stale(&name(key))) {
+            return Placement::stale_reply();
+        }
+        let rules = self
+            .place
+            .as_ref()
+            .map_or_else(RingRules::default, |place| place.document.rules());
         let record = self.records.get(&key).map(|(record, _)| record);
         let before = record.map(|record| record.accepted).unwrap_or_default();
-        let decision = acceptor::decide_as(self.status.standing, record, self.status.floor, request);
+        let decision = rules.decide(self.status.standing, record, self.status.floor, request);
         match decision.change {
             acceptor::Change::Nothing => {}
             acceptor::Change::Put(record) => {
                 self.status.commit += 1;
-                if record.accepted != before {
+                if record.accepted != before && key != RING_KEY && !matches!(request, Request::Copy { .. }) {
                     self.feed.push((self.status.commit, key, record.accepted));
                 }
                 self.records.insert(key, (record, self.status.commit));
@@ -163,13 +254,9 @@ impl Model {
 
     /// Applies a decision. `fresh` is the new incarnation, for decisions that need one.
     fn node(&mut self, request: &NodeRequest, fresh: u64) -> bool {
-        let decision = membership::decide(&self.status, request, fresh, EPOCH);
+        let decision = membership::decide(&self.status, request, fresh, self.epoch());
         if let Some(status) = decision.status {
-            if status.incarnation != self.status.incarnation {
-                self.feed.clear();
-                self.feed_after = self.status.commit;
-            }
-            self.status = status;
+            self.take_status(status);
         }
         self.records
             .retain(|_, (record, _)| !decision.drop.drops(record.accepted, record.promised));
@@ -185,12 +272,15 @@ impl Model {
 
     /// The expected content of a list: keys with their commits.
     fn listed(&self, wanted: impl Fn(u8, &register::Record) -> bool) -> Vec<(Key, u64)> {
-        let records = self.records.iter().filter(|(key, (record, _))| wanted(**key, record));
+        let records = self
+            .records
+            .iter()
+            .filter(|(key, (record, _))| **key != RING_KEY && wanted(**key, record));
         records.map(|(key, (_, commit))| (name(*key), *commit)).collect()
     }
 
     async fn check(&self, store: &Store) -> Result<(), TestCaseError> {
-        let (_, status) = store.node(NodeRequest::Status, EPOCH).await.unwrap();
+        let (_, status) = store.node(NodeRequest::Status, self.epoch()).await.unwrap();
         prop_assert_eq!(&status, &self.status);
         let progress = store.progress();
         prop_assert_eq!(
@@ -208,7 +298,7 @@ impl Model {
             None => true,
             Some(state) => state.value.is_none() || state.expires_at_ms.is_some_and(|at| at <= 5),
         };
-        let leaves = [0, 2].map(|key| u32::try_from(leaf_of(&name(key))).unwrap());
+        let leaves = [0, 2, RING_KEY].map(|key| u32::try_from(leaf_of(&name(key))).unwrap());
         let lists = [
             (
                 List::Hints { after_commit: 0 },
@@ -255,8 +345,9 @@ impl Model {
         }
 
         let told = store
-            .changes(EPOCH, status.incarnation, self.feed_after, 100, Duration::ZERO)
-            .await.unwrap();
+            .changes(self.epoch(), status.incarnation, self.feed_after, 100, Duration::ZERO)
+            .await
+            .unwrap();
         prop_assert_eq!((told.lost, told.commit), (false, status.commit));
         let told: Vec<_> = told
             .changes
@@ -270,7 +361,15 @@ impl Model {
             .collect();
         prop_assert_eq!(told, expected);
 
+        let own = Vec::from_iter(self.records.contains_key(&RING_KEY).then(|| name(RING_KEY)));
+        prop_assert_eq!(listed(store, keys_with("r")).await, own);
+        let placement = store.placement();
+        prop_assert_eq!(placement.place(), self.place.as_ref());
         store.probe().await.unwrap();
+        // Stale records are counted until they are swept.
+        if placement.stale_partitions() > 0 {
+            return Ok(());
+        }
         let counts = (store.metrics.records.get(), store.metrics.hints.get());
         let hints = self.records.values().filter(|(record, _)| record.hint_for.is_some());
         let expected = (self.records.len(), hints.count());
@@ -311,13 +410,13 @@ proptest! {
             let mut store = bench.open().await;
             let (mut path, mut crashes) = (bench.path(), 0);
             let (_, status) = store.node(NodeRequest::Status, EPOCH).await.unwrap();
-            let mut model = Model { status, records: BTreeMap::new(), feed: Vec::new(), feed_after: 0 };
+            let mut model = Model { status, place: None, records: BTreeMap::new(), feed: Vec::new(), feed_after: 0 };
             for step in steps {
                 match step {
                     Step::Decide(requests) => {
                         let named = requests.iter().map(|(key, request)| (name(*key), request.clone())).collect();
                         let expected: Vec<Reply> = requests.iter().map(|(key, request)| model.decide(*key, request)).collect();
-                        prop_assert_eq!(store.decide(EPOCH, named).await.unwrap(), expected);
+                        prop_assert_eq!(store.decide(model.epoch(), named).await.unwrap(), expected);
                     }
                     Step::Read(key) => {
                         let found = read(&store, &[name(key)]).await;
@@ -325,9 +424,21 @@ proptest! {
                     }
                     Step::Node(kind) => {
                         let request = model.request(&kind);
-                        let (done, status) = store.node(request.clone(), EPOCH).await.unwrap();
+                        let (done, status) = store.node(request.clone(), model.epoch()).await.unwrap();
                         prop_assert_eq!(done, model.node(&request, status.incarnation));
                         prop_assert_eq!(status, model.status.clone());
+                    }
+                    Step::Adopt(next) => {
+                        let told = model.adoption(&next);
+                        let state = store.ring(Some(told.clone())).await.unwrap();
+                        prop_assert_eq!(state.rejected, model.adopt(&told, state.status.incarnation).err());
+                        model.follow_sweep(&store);
+                    }
+                    Step::Sweep(steps) => {
+                        for _ in 0..steps {
+                            store.sweep_step().await.unwrap();
+                        }
+                        model.follow_sweep(&store);
                     }
                     Step::Reopen => {
                         store.close().await;

@@ -105,7 +105,10 @@ async fn pages_walk_keys_both_ways_and_hints_by_commit() {
     let requests = names.iter().map(|name| (Key::data(name), hint(1, "1"))).collect();
     store.decide(EPOCH, requests).await.unwrap();
     store
-        .decide(EPOCH, vec![(Key::lock("a:1"), accept(1, "1")), (Key::data("a"), hint(2, "2"))])
+        .decide(
+            EPOCH,
+            vec![(Key::lock("a:1"), accept(1, "1")), (Key::data("a"), hint(2, "2"))],
+        )
         .await
         .unwrap();
     let keys = |prefix: &str, after: Option<&str>, reverse, limit| {
@@ -323,7 +326,13 @@ async fn a_digest_is_told_as_the_acceptor_tells_it() {
         let misses = store.metrics.cache_misses.get();
         let digests = store.answer(EPOCH, &ask(&Request::ReadDigest)).await.unwrap();
         assert!(store.metrics.cache_misses.get() <= misses + 1, "the promise is read");
-        for (held, digest) in store.answer(EPOCH, &ask(&Request::Read)).await.unwrap().iter().zip(&digests) {
+        for (held, digest) in store
+            .answer(EPOCH, &ask(&Request::Read))
+            .await
+            .unwrap()
+            .iter()
+            .zip(&digests)
+        {
             let Reply::Holds(held) = held else { panic!("{held:?}") };
             let expected = held
                 .state
@@ -430,10 +439,10 @@ async fn a_damaged_record_fails_its_own_key_only() {
         "{found:?}"
     );
     let replies = store
-        .decide(EPOCH, vec![
-            (Key::data("bad"), accept(2, "2")),
-            (Key::data("good"), accept(2, "2")),
-        ])
+        .decide(
+            EPOCH,
+            vec![(Key::data("bad"), accept(2, "2")), (Key::data("good"), accept(2, "2"))],
+        )
         .await;
     assert!(matches!(
         replies.unwrap()[..],

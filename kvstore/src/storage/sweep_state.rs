@@ -1,0 +1,32 @@
+//! The writer's memory of the [sweep](super::sweep).
+
+use std::time::Instant;
+
+/// How far the sweep has come since the files were opened.
+#[derive(Debug, Default)]
+pub(super) struct Sweep {
+    pub(super) next: Step,
+    pub(super) dropped: u64,
+    pub(super) began: Option<Instant>,
+}
+
+/// What the next step does.
+#[derive(Debug, Clone)]
+pub(super) enum Step {
+    /// Drop stale records after this key.
+    Drop {
+        after: String,
+    },
+    /// Compact the segments up to this one. Later ones hold copies and new records.
+    Compact {
+        last: u64,
+    },
+    End,
+}
+
+impl Default for Step {
+    fn default() -> Self {
+        // Every key is above the empty text.
+        Self::Drop { after: String::new() }
+    }
+}

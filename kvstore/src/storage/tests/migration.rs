@@ -1,0 +1,81 @@
+//! Files of a release with schema 4.
+
+use rusqlite::Connection;
+
+use super::*;
+
+/// A data folder that the release wrote.
+const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/e2e/released/format-4.tar.gz");
+
+fn unpack(bench: &Bench) -> PathBuf {
+    let mut tar = std::process::Command::new("tar");
+    let unpacked = tar.args(["-xzf", ARCHIVE, "-C"]).arg(bench.dir.path()).status();
+    assert!(unpacked.unwrap().success());
+    bench.dir.path().join("data/kvstore_a.db")
+}
+
+/// The schema's version, and the columns of table `node`.
+fn schema_of(path: &Path) -> (i32, String) {
+    let sql = "SELECT user_version, (SELECT group_concat(name || ' ' || type) FROM pragma_table_info('node')) FROM pragma_user_version";
+    let connection = Connection::open(path).unwrap();
+    connection
+        .query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
+        .unwrap()
+}
+
+#[tokio::test]
+async fn released_files_keep_their_records_and_take_a_document() {
+    let bench = Bench::new();
+    let path = unpack(&bench);
+    assert_eq!(schema_of(&path).0, 4);
+    let sql = "SELECT records, incarnation, epoch FROM node";
+    let numbers = |row: &rusqlite::Row<'_>| Ok([0, 1, 2].map(|column| rows::unsigned(row, column).unwrap()));
+    let [records, incarnation, origin] = Connection::open(&path).unwrap().query_row(sql, [], numbers).unwrap();
+
+    let store = bench.open_at(&path).await;
+    let state = store.ring(None).await.unwrap();
+    assert_eq!(
+        (state.status.incarnation, state.status.epoch),
+        (incarnation, Some(Epoch(origin)))
+    );
+    assert_eq!((state.placement.number(), state.records), (1, records));
+    let keys = listed(&store, keys_with("")).await;
+    assert!(
+        records > 100 && keys.len() as u64 == records,
+        "{} of {records}",
+        keys.len()
+    );
+    let hashes = store.hashes(None);
+    let mut told = adoption(2, Stage::Copying, &[]);
+    told.document.origin = Epoch(origin);
+    adopt(&store, told).await;
+    store.close().await;
+
+    let store = bench.open_at(&path).await;
+    assert_eq!((store.placement().number(), store.hashes(None)), (2, hashes));
+    store.close().await;
+    bench.open().await.close().await;
+    assert_eq!(schema_of(&path), schema_of(&bench.path()), "like a new database");
+}
+
+/// The migration is the only transaction in SQLite's log, so a crash leaves some beginning of that log.
+#[tokio::test]
+async fn a_crash_during_the_migration_leaves_one_version_or_the_other() {
+    let bench = Bench::new();
+    let path = unpack(&bench);
+    let mut connection = open::open_writer(&path).unwrap();
+    open::prepare_writer(&connection).unwrap();
+    schema::migrate(&mut connection).unwrap();
+    let log = std::fs::read(sqlite::log_of(&path)).unwrap();
+    for (kept, version) in [(0, 4), (log.len() / 2, 4), (log.len() - 1, 4), (log.len(), 5)] {
+        let crashed = bench.dir.path().join(format!("{kept}.db"));
+        crash_copy(&path, &crashed);
+        std::fs::write(sqlite::log_of(&crashed), &log[..kept]).unwrap();
+        let (found, columns) = schema_of(&crashed);
+        assert_eq!((found, columns.contains("place")), (version, version == 5));
+        let store = bench.open_at(&crashed).await;
+        assert!(store.records() > 100);
+        store.close().await;
+        assert_eq!(schema_of(&crashed).0, 5);
+    }
+}
