@@ -62,11 +62,11 @@ pub struct Config {
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:9000", value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// The kvstores, comma-separated: URLs like http://kvstore_a:9000, or NAME=URL for one that may move; the same names in every kvfront, in any order. Or an etcd: etcd://a:2379,b:2379,c:2379
+    /// The kvstores, comma-separated: URLs like http://kvstore_a:9000, or NAME=URL for one that may move; the same names in every kvfront, in any order. Once the ring has changed (dronedispatch ring), only whom to ask for it. Or an etcd: etcd://a:2379,b:2379,c:2379
     #[arg(long, env = "BACKENDS", value_name = "NODES")]
     pub backends: String,
 
-    /// Copies of each key at rest (1 to the number of kvstores)
+    /// Copies of each key in the first ring (1 to the number of kvstores); dronedispatch ring rf changes it later
     #[arg(long, env = "RF", default_value = "2", value_name = "COPIES", value_parser = at_least_one)]
     pub rf: usize,
 
@@ -78,7 +78,7 @@ pub struct Config {
     #[arg(long, env = "HINT_FLUSH_SEC", default_value = "2", value_name = "SECONDS", value_parser = positive)]
     pub hint_flush_sec: f64,
 
-    /// Keys that upkeep (filling a node whose disk was lost, repairing what differs) goes through in a second
+    /// Keys that upkeep (filling a node whose disk was lost, repairing what differs, copying during a change of the ring) goes through in a second
     #[arg(long, env = "REPAIR_KEYS_PER_SEC", default_value = "2000", value_name = "KEYS", value_parser = clap::value_parser!(u32).range(1..))]
     pub repair_keys_per_sec: u32,
 

@@ -3,7 +3,15 @@
 use std::process::ExitCode;
 
 use allocator as _;
+use service::settings::{SettingError, exit_with};
 
 fn main() -> ExitCode {
-    service::program::serve(kvfront::run)
+    service::program::serve(|config, listener, shutdown| async {
+        let result = kvfront::run(config, listener, shutdown).await;
+        // Whether `RF` fits is known only after the nodes were asked. It ends the program like any other wrong setting.
+        result.map_err(|error| match error.downcast::<SettingError>() {
+            Ok(setting) => exit_with(&setting.to_string()),
+            Err(other) => other,
+        })
+    })
 }

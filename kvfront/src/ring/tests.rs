@@ -4,10 +4,14 @@ use std::collections::HashSet;
 
 use proptest::prelude::{Just, ProptestConfig, Strategy, prop_assert, prop_assert_eq, proptest};
 
-use register::Key;
 use register::hashing::partition_of;
+use register::membership::NodeStatus;
+use register::message::RingReply;
+use register::ring::{Document, Layout, Member, Phase};
+use register::{Epoch, HlcTime, Key};
 
-use super::{Backend, PARTITIONS, Ring, RingError, stable_hash};
+use super::seeds::elect;
+use super::{Backend, NewestRing, PARTITIONS, Ring, RingError, stable_hash};
 
 fn ring(list: &str, rf: usize) -> Ring {
     Ring::new(Backend::parse_list(list).unwrap(), rf).unwrap()
@@ -146,4 +150,144 @@ proptest! {
             prop_assert!(old == new || *new[0] == newcomer);
         }
     }
+}
+
+fn member(name: &str, url: &str, seat: &str) -> Member {
+    Member {
+        name: name.into(),
+        url: url.into(),
+        seat: seat.into(),
+    }
+}
+
+const NAMED: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
+
+/// Document 2 of the ring [`NAMED`], which copies towards that ring after `change`.
+fn copying(change: impl FnOnce(&mut Layout)) -> Document {
+    let first = ring(NAMED, 2).document().clone();
+    let mut next = first.ring.clone();
+    change(&mut next);
+    Document {
+        number: 2,
+        epoch: Epoch(2),
+        cluster: Some(Epoch(2)),
+        phase: Phase::Copying(next),
+        ..first
+    }
+}
+
+fn add_d(next: &mut Layout) {
+    next.nodes.push(member("d", "http://d:1", "d"));
+}
+
+#[test]
+fn a_replacement_takes_exactly_the_keys_of_the_node_that_it_replaces() {
+    let document = copying(|next| {
+        next.nodes.remove(0);
+        next.nodes.push(member("z", "http://z:1", "a"));
+    });
+    let ring = Ring::of(document, &[]).unwrap();
+    let (old, new) = (ring.node_named("a").unwrap(), ring.node_named("z").unwrap());
+    for partition in 0..PARTITIONS {
+        let replaced = |&node: &usize| if node == old { new } else { node };
+        let expected: Vec<_> = ring.settled_list(partition).nodes.iter().map(replaced).collect();
+        assert_eq!(ring.next_list(partition).unwrap().nodes, expected);
+    }
+}
+
+#[test]
+fn a_newcomer_votes_only_while_joint_and_never_on_the_next_document() {
+    let document = copying(add_d);
+    let joint = Ring::of(document.join().unwrap(), &[]).unwrap();
+    let (first, copying) = (ring(NAMED, 2), Ring::of(document, &[]).unwrap());
+    for partition in 0..PARTITIONS {
+        let voters = |ring: &Ring| ring.preference_of_partition(partition).unwrap().voters().to_vec();
+        assert_eq!(voters(&copying), voters(&first));
+        assert_eq!(
+            voters(&joint).contains(&3),
+            joint.next_list(partition).unwrap().nodes.contains(&3)
+        );
+    }
+    let without_c_and_d = |node: usize| node < 2;
+    assert!(copying.has_quorums(without_c_and_d) && !joint.has_quorums(without_c_and_d));
+    assert_eq!(joint.preference(&joint.document().successor_key()).nodes, [0, 1, 2]);
+    let kept = |name| joint.adoption_for(name).unwrap().keeps.count() as usize;
+    assert_eq!((kept("a"), kept("d")), (PARTITIONS, 0));
+    assert_eq!(first.adoption_for("a"), None);
+}
+
+#[test]
+fn the_newest_ring_goes_neither_back_nor_to_another_cluster() {
+    let newest = NewestRing::first(ring(NAMED, 2));
+    let (first, second) = (newest.get(), copying(add_d));
+    let third = second.join().unwrap();
+    newest.offer(&Document {
+        origin: Epoch(9),
+        ..second.clone()
+    });
+    assert!(newest.is(&first), "one node's word is not enough for other settings");
+    newest.offer(&third);
+    newest.offer(&second);
+    newest.join(&Document {
+        number: 9,
+        cluster: Some(Epoch(9)),
+        ..second
+    });
+    assert!(!newest.is(&first));
+    assert_eq!(*newest.get().document(), third);
+}
+
+#[test]
+fn an_override_gives_way_to_a_url_that_a_change_sets() {
+    let newest = NewestRing::first(ring("a=http://proxy:1,b=http://proxy:2,c=http://d:1", 2));
+    let urls = || {
+        newest
+            .get()
+            .backends()
+            .iter()
+            .map(|node| node.url.to_string())
+            .collect::<Vec<_>>()
+    };
+    let document = copying(|next| {
+        next.nodes[0] = member("a", "http://moved:1", "a");
+        add_d(next);
+    });
+    newest.offer(&document);
+    // The override of c would lead to d.
+    assert_eq!(urls(), ["http://moved:1", "http://proxy:2", "http://c:1", "http://d:1"]);
+    newest.offer(&document.abandon().unwrap());
+    assert_eq!(urls(), ["http://proxy:1", "http://proxy:2", "http://d:1"]);
+    newest.drop_override("b");
+    assert_eq!(urls()[1], "http://b:1");
+}
+
+#[test]
+fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
+    let reply = |epoch, document: Option<&Document>| RingReply {
+        clock: HlcTime::ZERO,
+        rejected: None,
+        status: NodeStatus {
+            epoch,
+            ..NodeStatus::default()
+        },
+        document: document.cloned(),
+        records: 0,
+        stale_partitions: 0,
+        has_proposal: false,
+    };
+    let with = |document: &Document| reply(Some(document.epoch), Some(document));
+    let second = copying(add_d);
+    let third = second.join().unwrap();
+    let other = Document {
+        number: 9,
+        origin: Epoch(9),
+        cluster: Some(Epoch(9)),
+        ..second.clone()
+    };
+    let (blank, lagging) = (reply(None, None), reply(Some(second.origin), None));
+    assert_eq!(elect(&[with(&other), with(&second), with(&third)], 0), Some(&third));
+    assert_eq!(elect(&[with(&second), lagging.clone()], 1), Some(&second));
+    assert_eq!(elect(&[blank.clone(), blank, with(&second)], 0), Some(&second));
+    assert_eq!(elect(&[with(&other)], 2), None, "the others may outvote it");
+    assert_eq!(elect(&[with(&other), lagging], 0), None);
 }

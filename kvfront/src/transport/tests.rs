@@ -491,3 +491,29 @@ async fn what_is_late_or_too_much_is_turned_away_as_not_delivered() {
         }
     ));
 }
+
+#[tokio::test]
+async fn an_envelope_has_the_messages_of_one_ring_document() {
+    let (queue, mailbox) = (Queue::default(), Mailbox::new());
+    let give_up_at = Instant::now() + Duration::from_secs(60);
+    for epoch in [1, 1, 2, 1] {
+        let ticket = Ticket::new(Arc::clone(&mailbox), 0, 0, 0);
+        push(
+            &queue,
+            Pending::new(
+                register::Epoch(epoch),
+                Key::data("k"),
+                Request::Read,
+                give_up_at,
+                ticket,
+            ),
+        );
+    }
+    for expected in [&[1, 1][..], &[2], &[1]] {
+        let batch = queue.take(LaneRole::Main, ENVELOPE_MAX_REQUESTS).await;
+        assert_eq!(
+            batch.iter().map(|pending| pending.epoch.0).collect::<Vec<_>>(),
+            expected
+        );
+    }
+}

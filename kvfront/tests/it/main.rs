@@ -11,6 +11,7 @@ mod conditions;
 mod consistency;
 mod disks;
 mod faults;
+mod following;
 mod hints;
 mod kv;
 mod locks;

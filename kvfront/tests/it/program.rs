@@ -14,16 +14,16 @@ use crate::stand_in::{Mood, StandIn};
 use crate::support::{Client, DEADLINE, eventually};
 
 /// The process is killed when the test ends, whether it passes or fails.
-struct Program {
+pub(crate) struct Program {
     process: Child,
-    addr: SocketAddr,
+    pub(crate) addr: SocketAddr,
     /// What it has said on standard error.
     log: Arc<Mutex<String>>,
 }
 
 impl Program {
     /// Starts kvfront over these nodes, with a soft limit of `open_files` open files.
-    fn start(nodes: &[SocketAddr], open_files: u32, flags: &[&str]) -> Self {
+    pub(crate) fn start(nodes: &[SocketAddr], open_files: u32, flags: &[&str]) -> Self {
         let nodes: Vec<_> = nodes.iter().map(|node| format!("http://{node}")).collect();
         let mut process = Command::new("sh")
             .args(["-c", &format!("ulimit -S -n {open_files} && exec \"$0\" \"$@\"")])
@@ -45,7 +45,12 @@ impl Program {
         Self { process, addr, log }
     }
 
-    fn log(&self) -> String {
+    pub(crate) fn signal(&self, name: &str) {
+        let command = format!("kill -{name} {}", self.process.id());
+        assert!(Command::new("sh").args(["-c", &command]).status().unwrap().success());
+    }
+
+    pub(crate) fn log(&self) -> String {
         self.log.lock().unwrap().clone()
     }
 }
