@@ -1,11 +1,12 @@
 //! Scans, exports and watches while the ring changes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 use serde_json::{Value, json};
 
 use crate::ring_support::{MANY_KEYS, Nodes, SLOW};
-use crate::support::Client;
+use crate::support::{Client, DEADLINE};
 use crate::watch::{Event, Events, assert_in_order};
 
 /// Copying then takes about a second.
@@ -30,9 +31,10 @@ async fn listings(client: &Client) -> [Vec<Value>; 2] {
     [scan, export]
 }
 
-/// Whether the change has completed, and its old copies are gone.
-async fn is_over(client: &Client) -> bool {
+/// Whether the change has completed, and its old copies are gone. Fails if it `began` too long ago.
+async fn is_over(client: &Client, began: Instant) -> bool {
     let (_, status) = client.get("/ring/change").await;
+    assert!(began.elapsed() < 3 * DEADLINE, "the change does not end: {status}");
     status["last_change"] == "completed" && status["tidying"] == false
 }
 
@@ -53,9 +55,8 @@ async fn scans_and_exports_are_whole_in_every_phase() {
     );
     for ring in [&[0, 1, 2, 3, 4][..], &[2, 3, 4]] {
         nodes.begin(&nodes.ring_of(ring)).await;
-        let deadline = std::time::Instant::now() + 3 * crate::support::DEADLINE;
-        while !is_over(client).await {
-            assert!(std::time::Instant::now() < deadline, "the change does not end");
+        let began = Instant::now();
+        while !is_over(client, began).await {
             assert_eq!(listings(client).await, before);
         }
         assert_eq!(listings(client).await, before);
@@ -82,15 +83,14 @@ async fn dead_newcomers_cost_readers_nothing() {
 
 /// Counts up in a few keys until the change is over. Returns the last value of each key.
 async fn count_through_change(client: &Client, first: u64) -> BTreeMap<String, u64> {
-    let deadline = std::time::Instant::now() + 3 * crate::support::DEADLINE;
+    let began = Instant::now();
     let mut last = BTreeMap::new();
     for value in first.. {
-        let was_over = is_over(client).await;
+        let was_over = is_over(client, began).await;
         for key in (0..6).map(|n| format!("w{n}")) {
             client.put(&key, json!(value)).await;
             last.insert(key, value);
         }
-        assert!(std::time::Instant::now() < deadline, "the change does not end");
         if was_over {
             break;
         }

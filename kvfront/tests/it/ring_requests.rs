@@ -88,7 +88,12 @@ async fn a_copy_of_a_dead_members_disk_is_no_newcomer_and_keeps_its_records() {
     nodes.stores[3].stop().await;
     let copies = nodes.stores[0].copies().await;
     nodes.stores[3].lose_disk();
-    std::fs::copy(nodes.stores[0].file(), nodes.stores[3].file()).unwrap();
+    let mut disk = nodes.stores[0].disk();
+    for (file, _) in &mut disk {
+        let name = file.file_name().unwrap().to_str().unwrap().replace("kv0", "kv3");
+        file.set_file_name(name);
+    }
+    nodes.stores[3].put_back(&disk);
     nodes.stores[3].start_again().await;
     let answer = put_ring(&nodes.client, &nodes.ring_of(&[1, 2, 3])).await;
     assert_rejected(&answer, 409, "kv0 and kv3 are the same node");
