@@ -17,8 +17,8 @@ pub(super) struct Voting {
     status: &'static str,
 }
 
-/// `/ready/voting`: like `/ready`, but only while the node counts for quorums. A rolling restart waits for it before it stops the next node.
-/// No quorum misses a node that has left its ring, so that one is not waited for.
+/// `/ready/voting`: like `/ready`, but only while the node counts for quorums. A rolling restart waits for it before it stops the next
+/// node. No quorum misses a node that has left its ring, so that one is not waited for.
 pub(super) fn ready_and_voting(node: &Node, tasks: &Tasks) -> (StatusCode, Json<Voting>) {
     let readiness = tasks.readiness();
     let (code, status) = match node.store().progress().standing {

@@ -19,7 +19,7 @@
 //! - `log`: the commit log, where every commit goes first. `heap`: the files that hold the records from then on. `checkpoint`: keeps
 //!   SQLite's own log short.
 //! - `view`: the committed state that readers see. `cache`: the LRU cache. `reader`: reads that may wait for the disk. `pages`: lists.
-//! - `placement`: the node's ring document. `adoption`: taking a newer one. `sweep`: dropping what the ring has taken from the node.
+//! - `placement`: the node's ring document. `adoption`: taking a newer one. `sweep`: dropping the records of stale partitions.
 //! - `tree`: the hash tree. `feed`: recent changes.
 
 mod adoption;

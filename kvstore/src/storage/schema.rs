@@ -15,7 +15,7 @@ pub(crate) const OLDEST_VERSION: i32 = 4;
 ///   be collected, in the order of their commits; they cost nothing for other records.
 /// - `segments`: the heap's files, and how much of each counts.
 /// - `log`: the commit log ([`super::log`]).
-/// - `node`: one row, what the node knows of itself. `place` is JSON ([`super::placement`]), and NULL until the ring changes.
+/// - `node`: one row, what the node knows of itself. `place` ([`super::placement`]) is NULL until the ring changes.
 /// - `peers`: the other nodes of its ring as it last knew them.
 const TABLES: &str = "
     CREATE TABLE keys (

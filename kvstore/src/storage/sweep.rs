@@ -1,7 +1,7 @@
 //! The sweep: dropping the records of stale partitions, in steps between the batches of requests.
 //!
-//! It walks table `keys` and deletes the stale ones without reading their records. Then it compacts the heap if that is worthwhile, and at last it empties the
-//! stored set of stale partitions. Nothing else of it is stored: after a restart it walks again from the first key.
+//! It walks table `keys` and deletes the stale ones without reading their records. Then it compacts the heap if that is worthwhile, and at last it
+//! empties the stored set of stale partitions. Nothing else is stored: after a restart it walks again from the first key.
 //!
 //! No stale key can appear behind the walk, because every write to one fails. The hash tree is not kept up meanwhile: readers see zeros for
 //! stale partitions, and the last step makes that true. Like the requests about the node itself, the sweep takes no commit numbers.
@@ -34,8 +34,8 @@ const MAX_PAUSE: Duration = Duration::from_millis(20);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl Store {
-    /// Sweeps whenever partitions are stale, until `shutdown`. Each step is followed by a pause as long as the step, which leaves the writer
-    /// to requests for half of the time.
+    /// Sweeps whenever partitions are stale, until `shutdown`. Each step is followed by a pause as long as the step, which leaves the
+    /// writer to requests for half of the time.
     pub async fn keep_sweeping(&self, shutdown: Shutdown) {
         loop {
             let began = Instant::now();

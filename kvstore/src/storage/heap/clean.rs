@@ -6,7 +6,7 @@ use super::error::HeapError;
 use super::fingerprint::Fingerprint;
 use super::index::{IndexEntry, Place};
 use super::segment::{Segment, first_entry};
-use super::{Heap, MIN_PART_BYTES};
+use super::{Compaction, Heap, MIN_PART_BYTES};
 
 /// Bytes read at a time. The buffer grows for a longer entry.
 const CLEAN_BYTES: usize = if cfg!(test) { 256 } else { 64 * 1024 };
@@ -18,14 +18,6 @@ pub(crate) trait LiveRecords {
 
     /// The current index entries of keys.
     fn held(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>>;
-}
-
-/// Cleaning that was asked for, however little garbage there is.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Compaction {
-    bytes: u64,
-    /// The number of the last segment to compact.
-    last: u64,
 }
 
 impl Heap {

@@ -32,7 +32,6 @@ use register::Key;
 use rusqlite::Connection;
 
 use super::rows::Stored;
-use clean::Compaction;
 use index::{MAX_ENTRY_BYTES, Place};
 use segment::{Entry, Segment};
 
@@ -60,6 +59,14 @@ const CLEAN_PER_REMOVAL: u64 = if cfg!(test) { 64 } else { 4 * 1024 };
 
 /// Cleaning progress: the index of a part, and how many of its bytes are done. All earlier parts are done.
 type Cleaned = (usize, u64);
+
+/// Cleaning that was asked for, however little garbage there is.
+#[derive(Debug, Clone, Copy)]
+struct Compaction {
+    bytes: u64,
+    /// The number of the last segment to compact.
+    last: u64,
+}
 
 /// A segment, and how many of its bytes count.
 #[derive(Debug)]
@@ -148,8 +155,8 @@ impl Heap {
         self.remove_without_cleaning(key);
     }
 
-    /// Like [`Self::remove`], for a mass deletion that [compacts](Self::compact_next) afterwards. Cleaning meanwhile would copy records that
-    /// are about to be dropped.
+    /// Like [`Self::remove`], for a mass deletion that [compacts](Self::compact_next) afterwards. Cleaning meanwhile would copy records
+    /// that are about to be dropped.
     pub(crate) fn remove_without_cleaning(&mut self, key: &Key) {
         self.moves.held.push((self.fingerprints.of(key.as_text()), None));
     }

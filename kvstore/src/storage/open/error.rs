@@ -61,8 +61,8 @@ pub enum OpenError {
     },
     /// `ADOPT_RING` was given to a node that has a ring document.
     #[error(
-        "ADOPT_RING is 1, but DB_FILE {path:?} holds ring document {number} as node {name}; it applies only to a ring that has never been \
-         changed. Start without ADOPT_RING, and change the ring with `dronedispatch ring`"
+        "ADOPT_RING is 1, but DB_FILE {path:?} holds ring document {number} as node {name}; it applies only to a ring that has \
+         never been changed. Start without ADOPT_RING, and change the ring with `dronedispatch ring`"
     )]
     HasDocument {
         /// The database file.
