@@ -3,6 +3,7 @@
 import { el, Keyed, setAttribute, setText } from "/dashboard/dom.js";
 import { isWord, t } from "/dashboard/i18n.js";
 import { EXPERIMENTS, Experiment } from "/dashboard/experiments.js";
+import { RING_EXPERIMENTS } from "/dashboard/experiments-ring.js";
 import { idempotencyKey, request } from "/dashboard/request.js";
 
 /// The name of a mode or an action. Unknown ones are shown as they are.
@@ -10,8 +11,12 @@ const word = (kind, name) => (isWord(`${kind}.${name}`) ? t(`${kind}.${name}`) :
 
 const MODE_AFTER = { start: "running", stop: "stopped", pause: "paused", isolate: "isolated", slow: "slow" };
 
+/// The actions that are repeated beside a change of the ring, so that nobody has to scroll while it runs.
+const QUICK_ACTIONS = ["stop", "pause", "start"];
+
 /// Whether an action changes anything in a mode.
 function changes(action, mode) {
+  if (action === "join" || action === "leave") return true;
   if (mode === "stopped") return action === "start" || action === "wipe";
   return action !== "wipe" && mode !== MODE_AFTER[action];
 }
@@ -26,21 +31,37 @@ export function act(service, action) {
 export const services = async () => (await request("/chaos")).services;
 
 export class Chaos {
-  constructor({ panel, services: body, experiments, runAll, follow }) {
-    this.panel = panel;
-    this.rows = new Keyed(body, (service) => this.makeRow(service), (row, service) => this.showRow(row, service));
-    this.experiments = EXPERIMENTS.map((script) => new Experiment(script, { act, services, follow, refresh: () => this.update(true) }));
-    experiments.replaceChildren(...this.experiments.map((experiment) => experiment.root));
+  constructor({ panel, services: body, experiments, ringExperiments, faults, runAll, follow, watchRing }) {
+    Object.assign(this, { panel, faultsRow: faults.parentElement, services: [] });
+    const show = (row, service) => this.showRow(row, service);
+    this.rows = new Keyed(body, (service) => this.makeRow(service), show);
+    this.faults = new Keyed(faults, (service) => this.makeFaults(service), show);
+    const make = (script) => new Experiment(script, { act, services, follow, refresh: () => this.update(true) });
+    const [failures, growth] = [EXPERIMENTS.map(make), RING_EXPERIMENTS.map(make)];
+    experiments.replaceChildren(...failures.map((experiment) => experiment.root));
+    ringExperiments.replaceChildren(...growth.map((experiment) => experiment.root));
+    this.experiments = [...failures, ...growth];
     this.busy = false;
     this.runAllButton = runAll;
-    runAll.addEventListener("click", () => this.run(this.experiments));
+    runAll.addEventListener("click", () => this.run(failures));
     for (const experiment of this.experiments) experiment.button.addEventListener("click", () => this.run([experiment]));
+    for (const experiment of growth) experiment.button.addEventListener("click", watchRing);
   }
 
   /// Updates the view. It is hidden when CHAOS is off.
   async update(allowed) {
-    if (allowed) this.rows.update(await services(), (service) => service.name);
+    this.services = allowed ? await services() : [];
+    this.rows.update(this.services, (service) => service.name);
     this.panel.hidden = !allowed;
+  }
+
+  /// Shows the kvstores' buttons beside a change of the ring, and after it for as long as one of them has a fault.
+  showFaults(change) {
+    const stores = this.services.filter((service) => service.kind === "kvstore");
+    const isBroken = stores.some((store) => store.mode !== "running");
+    const isShown = change && (change.phase !== "settled" || (isBroken && !this.faultsRow.hidden));
+    this.faults.update(isShown ? stores : [], (service) => service.name);
+    this.faultsRow.hidden = this.faults.views.size === 0;
   }
 
   /// Runs experiments one after the other, because two at once would interfere.
@@ -55,9 +76,9 @@ export class Chaos {
     this.busy = false;
   }
 
-  makeRow(service) {
-    const mode = el("td", { class: "chaos-mode" });
-    const buttons = service.actions.map((action) => {
+  /// The buttons for some actions, and the place where a rejection is shown.
+  makeButtons(service, actions) {
+    const buttons = actions.map((action) => {
       const button = el("button", { type: "button", "data-action": action });
       button.addEventListener("click", async () => {
         if (button.getAttribute("aria-disabled") === "true") return;
@@ -75,6 +96,19 @@ export class Chaos {
     });
     this.nameButtons(buttons, service.name);
     const problem = el("span", { class: "chaos-problem", role: "status" });
+    return { buttons, problem };
+  }
+
+  makeFaults(service) {
+    const { buttons, problem } = this.makeButtons(service, QUICK_ACTIONS);
+    const mode = el("span", { class: "chaos-mode" });
+    const root = el("div", { class: "chaos-buttons", "data-service": service.name }, el("span", {}, service.name, " ", mode), ...buttons, problem);
+    return { root, mode, buttons };
+  }
+
+  makeRow(service) {
+    const { buttons, problem } = this.makeButtons(service, service.actions);
+    const mode = el("td", { class: "chaos-mode" });
     const root = el("tr", { "data-testid": "chaos-row", "data-service": service.name },
       el("th", { scope: "row" }, service.name), mode, el("td", {}, el("div", { class: "chaos-buttons" }, ...buttons), problem));
     return { root, mode, buttons };
@@ -97,7 +131,7 @@ export class Chaos {
 
   /// Updates the texts after a change of language.
   words() {
-    for (const [name, { root, mode, buttons }] of this.rows.views) {
+    for (const [name, { root, mode, buttons }] of [...this.rows.views, ...this.faults.views]) {
       this.nameButtons(buttons, name);
       setText(mode, word("mode", root.dataset.mode));
     }

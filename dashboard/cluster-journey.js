@@ -27,6 +27,23 @@ function hintText(copy, nodes) {
 /// The translation of kvfront's word. Unknown ones are shown as they are.
 const word = (kind, name) => (isWord(`${kind}.${name}`) ? t(`${kind}.${name}`) : String(name));
 
+/// What a node is for the key; during a change also what it will be.
+function roleText({ role, next_role: next }, { phase = "settled" }) {
+  if (phase === "settled" || role === next) return word("role", role);
+  const words = { now: word("role", role), next: word("role", next ?? "none") };
+  return t(role === "joining" ? "role.future" : "role.becomes", words);
+}
+
+/// Where the newest version is. During a change each ring is counted by itself.
+function summary({ partition, version, nodes, quorum, next_quorum: nextQuorum, phase = "settled" }) {
+  const newest = (list) => list.filter((copy) => copy.has === "newest").length;
+  const [old, next] = [nodes.filter((copy) => copy.role !== "joining"), nodes.filter((copy) => copy.next_role)];
+  const found = phase === "settled" ? "journey.found" : `journey.${phase}`;
+  return t(version === null ? "journey.nowhere" : found, {
+    partition: String(partition), version: shortVersion(version), copies: newest(old), all: old.length, quorum, nextCopies: newest(next), nextAll: next.length, nextQuorum,
+  });
+}
+
 function makeValue() {
   const [caption, text] = [el("figcaption"), el("pre", { class: "code", lang: "zxx", tabindex: 0 })];
   return { root: el("figure", { "data-testid": "journey-value" }, caption, text), caption, text };
@@ -99,17 +116,16 @@ export class Journey {
 
   show(journey) {
     this.mark(journey.partition);
-    const { partition, version, copies, nodes, quorum } = journey;
-    setText(this.note, t(version === null ? "journey.nowhere" : "journey.found", { partition: String(partition), version: shortVersion(version), copies, all: nodes.length, quorum }));
+    setText(this.note, summary(journey));
     this.body.replaceChildren(...journey.nodes.map((copy, place) =>
       el("tr", { "data-testid": "journey-row", "data-node": copy.name, "data-has": copy.has, "data-hint-for": copy.hint_for ?? "" },
         el("th", { scope: "row" }, `${place + 1}. `, dot(this.colourOf(copy.name)), copy.name),
-        el("td", {}, word("role", copy.role)),
+        el("td", {}, roleText(copy, journey)),
         el("td", { class: "has", "data-has": copy.has }, `${MARKS[copy.has] ?? ""} ${word("has", copy.deleted ? "deleted" : copy.has)}`),
         el("td", { class: "code" }, shortVersion(copy.version)),
         el("td", {}, clock(copy.written_at)),
         el("td", {}, hintText(copy, journey.nodes)))));
-    const byVersion = Map.groupBy(nodes.filter((copy) => "value" in copy), (copy) => copy.version);
+    const byVersion = Map.groupBy(journey.nodes.filter((copy) => "value" in copy), (copy) => copy.version);
     this.values.update([...byVersion.values()], ([first]) => first.name);
   }
 }

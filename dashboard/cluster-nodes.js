@@ -1,4 +1,4 @@
-// One card per node: its state as shape, word and colour, its waiting hints, and its clock.
+// One card per node: its state as shape, word and colour, whether it joins or leaves, its waiting hints, and its clock.
 
 import { el, Keyed, setAttribute, setText, svg } from "/dashboard/dom.js";
 import { amount, count } from "/dashboard/format.js";
@@ -23,6 +23,17 @@ const ago = (ms) => (Number.isFinite(ms) ? t("node.ago", { time: ms < 1000 ? `${
 
 const mib = (bytes) => (bytes ? `${count(bytes / 2 ** 20)} MiB` : "–");
 
+/// The part of the ring that it is a home of; during a change also the next one.
+function share({ home_partitions: partitions, inRing }, { ring, change }) {
+  const now = amount((100 * partitions) / ring.partitions, " %");
+  return Number.isFinite(inRing?.next_share) ? `${now} → ${amount(100 * inRing.next_share * change.next_rf, " %")}` : now;
+}
+
+function roleText({ role, replaces } = {}) {
+  if (role === "joining") return replaces ? t("node.replacing", { old: replaces }) : t("node.joining");
+  return role === "leaving" ? t("node.leaving") : "";
+}
+
 /// The facts on a card, by engine.
 const FACTS = {
   kvstore: {
@@ -30,7 +41,8 @@ const FACTS = {
     queued: (node) => count(node.queued),
     clock: (node) => sign(node.clock_ahead_ms),
     answer: (node) => ago(node.last_answer_ms_ago),
-    share: (node, { ring }) => amount((100 * node.home_partitions) / ring.partitions, " %"),
+    share,
+    records: (node) => count(node.inRing?.records),
     generation: (node) => count(node.generation),
   },
   etcd: {
@@ -59,15 +71,21 @@ export class NodeCards {
     const ids = Object.keys(FACTS[this.cluster.engine]);
     const facts = Object.fromEntries(ids.map((id) => [id, el("dd", { "data-fact": id })]));
     const error = el("p", { class: "node-error" });
+    const role = el("p", { class: "node-role" });
+    const colour = this.cluster.ring ? dot(0) : null;
     const root = el("article", { class: "node-card", "data-testid": "node-card", "data-node": node.name },
-      el("header", {}, el("h3", {}, this.cluster.ring ? dot(this.colourOf(node.name)) : "", node.name),
+      el("header", {}, el("h3", {}, colour, node.name),
         el("p", { class: "node-state" }, svg("svg", { viewBox: "0 0 16 16", "aria-hidden": "true" }, path), word)),
+      role,
       el("dl", {}, ...ids.map((id) => el("div", {}, facts[id], el("dt", { "data-i18n": `node.${id}` }, t(`node.${id}`))))),
       error);
-    return { root, path, word, facts, error };
+    return { root, path, word, role, colour, facts, error };
   }
 
-  show({ root, path, word, facts, error }, node) {
+  show({ root, path, word, role, colour, facts, error }, node) {
+    if (colour) setAttribute(colour, "data-colour", this.colourOf(node.name));
+    setAttribute(root, "data-role", node.inRing?.role ?? "member");
+    setText(role, roleText(node.inRing));
     setAttribute(root, "data-state", node.shown);
     setAttribute(root, "data-standing", node.standing ?? "unknown");
     setAttribute(root, "data-generation", node.generation ?? 0);

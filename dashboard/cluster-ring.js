@@ -1,7 +1,7 @@
 // A drawing of the ring: the first home (outer band) and the second home (inner band) of every key range, and the
-// position of a key.
+// position of a key. While the ring changes, a third band shows the new home of each range that gets one.
 
-import { el, fillTable, svg } from "/dashboard/dom.js";
+import { el, fillTable, setAttribute, setText, svg } from "/dashboard/dom.js";
 import { amount } from "/dashboard/format.js";
 import { isWord, t } from "/dashboard/i18n.js";
 
@@ -11,6 +11,7 @@ const BANDS = [
   { outer: 150, inner: 122 }, // first homes
   { outer: 117, inner: 98 }, // second homes
 ];
+const MOVES = { outer: 92, inner: 80 };
 const COLOURS = 8; // further nodes reuse them
 
 const at = (share, radius) => {
@@ -47,17 +48,38 @@ function runs(ring, rank) {
   return byNode;
 }
 
+/// The runs of partitions that get new homes in the next ring: {from, to, homes}.
+function moves({ ranges, rf, next, partitions }) {
+  const found = [];
+  let [now, then] = [0, 0];
+  for (let from = 0; from < partitions; ) {
+    const [nowEnd, thenEnd] = [ranges[now + 1]?.from ?? partitions, next.ranges[then + 1]?.from ?? partitions];
+    const to = Math.min(nowEnd, thenEnd);
+    const old = ranges[now].nodes.slice(0, rf);
+    const homes = next.ranges[then].nodes.slice(0, next.rf).filter((node) => !old.includes(node));
+    const last = found.at(-1);
+    if (last?.to === from && String(last.homes) === String(homes)) last.to = to;
+    else if (homes.length > 0) found.push({ from, to, homes });
+    if (to === nowEnd) now += 1;
+    if (to === thenEnd) then += 1;
+    from = to;
+  }
+  return found;
+}
+
 export class RingDrawing {
-  /// `box` gets the drawing, `tableBody` the same data as a table.
-  constructor(box, tableBody) {
-    this.tableBody = tableBody;
+  /// `box` gets the drawing, `tableBody` the same data as a table, and `caption` the explanation of the third band.
+  constructor(box, tableBody, caption) {
+    Object.assign(this, { tableBody, caption, colours: new Map() });
+    this.moves = svg("g");
     this.bands = svg("g");
     this.marker = svg("g", { class: "ring-marker" });
     this.big = svg("text", { x: CENTRE, y: CENTRE - 2, class: "ring-big" });
     this.small = svg("text", { x: CENTRE, y: CENTRE + 20, class: "ring-small" });
+    this.joining = svg("text", { x: CENTRE, y: CENTRE + 38, class: "ring-small" });
     this.title = svg("title");
     this.root = svg("svg", { viewBox: `0 0 ${SIZE} ${SIZE}`, class: "ring", role: "img", "data-testid": "ring" },
-      this.title, this.bands, this.marker, this.big, this.small);
+      this.title, this.bands, this.moves, this.marker, this.big, this.small, this.joining);
     this.paths = [];
     this.ring = null;
     box.append(this.root);
@@ -67,11 +89,13 @@ export class RingDrawing {
   setRing(ring) {
     this.ring = ring;
     this.paths = [];
+    for (const name of this.colours.keys()) if (!ring.nodes.includes(name)) this.colours.delete(name);
+    for (const name of ring.nodes) this.colourOf(name);
     const rows = ring.nodes.map((name) => [name, 0, 0, 0]);
     BANDS.slice(0, ring.rf).forEach((band, rank) => {
       for (const [node, pieces] of runs(ring, rank)) {
         const d = pieces.map(({ from, to }) => piece(from / ring.partitions, to / ring.partitions, band)).join("");
-        const path = svg("path", { d, "data-colour": node % COLOURS, class: "ring-piece" });
+        const path = svg("path", { d, "data-colour": this.colourOf(ring.nodes[node]), class: "ring-piece" });
         this.paths.push({ node: ring.nodes[node], path });
         const held = pieces.reduce((sum, { from, to }) => sum + to - from, 0);
         rows[node][rank + 1] = held;
@@ -81,20 +105,45 @@ export class RingDrawing {
     this.bands.replaceChildren(...this.paths.map(({ path }) => path));
     const share = (partitions) => amount((100 * partitions) / ring.partitions, " %", 1);
     fillTable(this.tableBody, rows.map(([name, first, second, ranges]) => [name, share(first), share(second), ranges]));
+    this.showMoves(ring);
   }
 
-  /// The colour of a node, the same everywhere on the page.
-  colourOf(name) {
-    return Math.max(0, this.ring?.nodes.indexOf(name) ?? 0) % COLOURS;
-  }
-
-  /// Sets the states of the nodes. Those that are not up are hatched.
-  showNodes(nodes) {
-    const states = new Map(nodes.map((node) => [node.name, node.shown]));
-    for (const { node, path } of this.paths) {
-      const state = states.get(node) ?? "unknown";
-      if (path.dataset.state !== state) path.dataset.state = state;
+  showMoves(ring) {
+    const found = ring.next ? moves(ring) : [];
+    const pieces = new Map();
+    for (const { from, to, homes } of found) {
+      // Several new homes share the band's width.
+      const width = (MOVES.outer - MOVES.inner) / homes.length;
+      homes.forEach((node, place) => {
+        const band = { outer: MOVES.outer - place * width, inner: MOVES.outer - (place + 1) * width };
+        pieces.set(node, (pieces.get(node) ?? "") + piece(from / ring.partitions, to / ring.partitions, band));
+      });
     }
+    this.moves.replaceChildren(...[...pieces].map(([node, d]) =>
+      svg("path", { d, class: "ring-move", "data-node": ring.nodes[node], "data-colour": this.colourOf(ring.nodes[node]) })));
+    const moved = found.reduce((sum, { from, to }) => sum + to - from, 0);
+    setText(this.caption, moved ? t("ring.moves", { share: amount((100 * moved) / ring.partitions, " %") }) : "");
+  }
+
+  /// The colour of a node, the same everywhere on the page. It stays when other nodes join or leave.
+  colourOf(name) {
+    if (!this.colours.has(name)) {
+      const taken = new Set(this.colours.values());
+      const free = [...Array(COLOURS).keys()].find((colour) => !taken.has(colour));
+      this.colours.set(name, free ?? this.colours.size % COLOURS);
+    }
+    return this.colours.get(name);
+  }
+
+  /// Sets the states of the nodes. Those that are not up are dimmed. `nodes` are those of `all` that are not joining.
+  showNodes(all, nodes) {
+    const byName = new Map(all.map((node) => [node.name, node]));
+    for (const { node, path } of this.paths) {
+      setAttribute(path, "data-state", byName.get(node)?.shown ?? "unknown");
+      setAttribute(path, "data-role", byName.get(node)?.inRing?.role ?? "member");
+    }
+    for (const path of this.moves.children) setAttribute(path, "data-state", byName.get(path.dataset.node)?.shown ?? "unknown");
+    setText(this.joining, all.length > nodes.length ? t("ring.joining", { count: all.length - nodes.length }) : "");
     const up = nodes.filter((node) => node.shown === "up").length;
     this.big.textContent = t("ring.up", { up, all: nodes.length });
     this.small.textContent = t("ring.nodesUp");
@@ -109,7 +158,7 @@ export class RingDrawing {
     if (partition === null || !this.ring) return;
     const share = (partition + 0.5) / this.ring.partitions;
     this.marker.append(
-      svg("path", { d: `M${at(share, 90)}L${at(share, 154)}` }),
+      svg("path", { d: `M${at(share, 78)}L${at(share, 154)}` }),
       svg("circle", { cx: at(share, 155).split(" ")[0], cy: at(share, 155).split(" ")[1], r: 5 }),
     );
   }

@@ -1,11 +1,13 @@
-// The cluster view: the ring, its nodes, repairs in progress, lb's gateways, RabbitMQ's queues, and the journey of a
-// key.
+// The cluster view: the ring and its changes, its nodes, repairs in progress, lb's gateways, RabbitMQ's queues, and the
+// journey of a key.
 //
 // It asks the gateway only while it is visible, and less often while there is no answer. It shows the age of its data.
 
 import "/dashboard/cluster-words.js";
+import "/dashboard/cluster-change-words.js";
 import { isShown, pause } from "/dashboard/address.js";
 import { Chaos } from "/dashboard/chaos.js";
+import { ChangePanel, phaseName } from "/dashboard/cluster-change.js";
 import { NodeCards, shownState } from "/dashboard/cluster-nodes.js";
 import { RingDrawing } from "/dashboard/cluster-ring.js";
 import { Journey } from "/dashboard/cluster-journey.js";
@@ -44,7 +46,8 @@ class Rates {
   }
 }
 
-const ring = new RingDrawing(byId("ring-box"), byId("ring-table"));
+const ring = new RingDrawing(byId("ring-box"), byId("ring-table"), byId("ring-moves"));
+const change = new ChangePanel();
 const cards = new NodeCards(byId("node-cards"), (name) => ring.colourOf(name));
 const journey = new Journey({
   form: byId("journey-form"),
@@ -55,10 +58,18 @@ const journey = new Journey({
   mark: (partition) => ring.mark(partition),
   colourOf: (name) => ring.colourOf(name),
 });
-const chaos = new Chaos({ panel: byId("chaos"), services: byId("chaos-services"), experiments: byId("chaos-experiments"), runAll: byId("chaos-run-all"), follow: (key) => journey.follow(key) });
+const chaos = new Chaos({
+  panel: byId("chaos"),
+  services: byId("chaos-services"),
+  experiments: byId("chaos-experiments"),
+  ringExperiments: byId("grow-experiments"),
+  faults: byId("change-faults"),
+  runAll: byId("chaos-run-all"),
+  follow: (key) => journey.follow(key),
+  watchRing: () => view.scrollIntoView(),
+});
 const kvRates = new Rates();
 const lbRates = new Rates();
-let epoch = null;
 let failures = 0;
 
 /// Shows the parts of the view that this engine has.
@@ -76,13 +87,17 @@ function showKv({ says, error }, at) {
   setAttribute(view, "data-kv", error ? "away" : says.status);
   if (!says) return;
   says.engine ??= "kvstore"; // an older kvfront
-  const nodes = says.nodes.map((node) => ({ ...node, shown: shownState(node) }));
+  const inRing = new Map(says.change?.nodes.map((node) => [node.name, node]));
+  const nodes = says.nodes.map((node) => ({ ...node, shown: shownState(node), inRing: inRing.get(node.name) }));
+  // A joining node counts for nothing yet, so nothing is missing without it.
+  const members = nodes.filter((node) => node.inRing?.role !== "joining");
   kvRates.add(at, says.incarnation, says.counters);
   showEngine(says);
   cards.update(nodes, says);
-  if (says.ring) ring.showNodes(nodes);
+  if (says.ring) ring.showNodes(nodes, members);
   const clocks = nodes.filter((node) => node.state === "up").map((node) => Math.abs(node.clock_ahead_ms ?? 0));
-  setText(byId("cluster-up"), `${nodes.filter((node) => node.shown === "up").length}/${nodes.length}`);
+  setText(byId("cluster-up"), `${members.filter((node) => node.shown === "up").length}/${members.length}`);
+  setText(byId("cluster-phase"), phaseName(says.change?.phase ?? "settled"));
   setText(byId("cluster-hints"), count(says.hints_waiting));
   setText(byId("cluster-conflicts"), rate(kvRates.of("cas_conflicts")));
   setText(byId("cluster-repairs"), rate(kvRates.of("read_repairs") + kvRates.of("keys_repaired")));
@@ -118,17 +133,25 @@ function showRabbit({ says, error }) {
   byId("rabbit-scroll").hidden = rows.length === 0;
 }
 
+/// While the KV is silent, the last state stays, with the buttons that bring its nodes back.
+function showChange({ kv, chaos: isAllowed }) {
+  change.update(kv.says ? kv.says.change : change.change, chaos.services);
+  chaos.showFaults(change.change);
+  byId("grow").hidden = !change.change;
+  byId("grow-experiments").hidden = !isAllowed;
+  byId("grow-commands").hidden = isAllowed;
+}
+
 async function look() {
   const status = await request("/cluster");
   const at = performance.now();
-  if (status.kv.says?.ring && status.kv.says.epoch !== epoch) {
-    ring.setRing(await request("/cluster/ring"));
-    epoch = status.kv.says.epoch;
-  }
+  // The ring may be a moment older or newer than the status. Then it is fetched again with the next look.
+  if (status.kv.says?.ring && status.kv.says.epoch !== ring.ring?.epoch) ring.setRing(await request("/cluster/ring"));
   showKv(status.kv, at);
   showLb(status.lb, at);
   showRabbit(status.rabbit);
   await chaos.update(status.chaos);
+  showChange(status);
   setAttribute(view, "data-looked", Number(view.dataset.looked ?? 0) + 1);
 }
 
@@ -157,6 +180,7 @@ translate(document);
 onLanguage(() => {
   journey.words();
   chaos.words();
+  change.show();
   if (ring.ring) ring.setRing(ring.ring);
 });
 run();

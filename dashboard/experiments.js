@@ -10,7 +10,7 @@ const LOOK_EVERY_MS = 250;
 const SHOWN_WITHIN_MS = 45_000; // until the page shows the expected state
 const FLIES_WITHIN_MS = 90_000; // until an order has a drone
 const ORDER_TIMEOUT_MS = 5000;
-const ORDERS_MAX = 16; // orders tried until one is stored on the wanted node; each node stores two thirds of them
+const ORDERS_MAX = 24; // orders tried until one is stored on the wanted node; each of four nodes stores half of them
 const READS = 20;
 const UNDER_WAY = ["assigned", "in_flight", "delivered"];
 const ORDER = { origin: { lat: 41.89, lon: 12.49 }, destination: { lat: 41.91, lon: 12.46 }, weight: 1 };
@@ -18,20 +18,21 @@ const ORDER = { origin: { lat: 41.89, lon: 12.49 }, destination: { lat: 41.91, l
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /// The state of a node as the page shows it, read from its card.
-const card = (node) => document.querySelector(`[data-testid=node-card][data-node="${node}"]`)?.dataset ?? {};
+const card = (node) => document.querySelector(`[data-testid=node-card][data-node="${CSS.escape(node)}"]`)?.dataset ?? {};
 const hintsShown = () => Number(document.getElementById("cluster-hints").dataset.count);
+const members = () => [...document.querySelectorAll("[data-testid=node-card]:not([data-role=joining])")].map(({ dataset }) => dataset.node);
 const isWhole = (node) => card(node).state === "up" && card(node).standing === "voting";
-const copyOf = (journey, node) => journey.nodes.find((copy) => copy.name === node);
+export const copyOf = (journey, node) => journey.nodes.find((copy) => copy.name === node);
 
 /// A failed expectation. It has the key of its text, so that it can be translated later.
-class Failed extends Error {
+export class Failed extends Error {
   constructor(key, values = {}) {
     super(t(key, values));
     Object.assign(this, { key, values });
   }
 }
 
-function insist(holds, key, values) {
+export function insist(holds, key, values) {
   if (!holds) throw new Failed(key, values);
 }
 
@@ -121,12 +122,14 @@ const wholeAgain = (run, node) => run.until(() => isWhole(node));
 const shownAway = (run, node) => run.until(() => ["suspected", "down"].includes(card(node).state));
 
 /// The last step of each experiment, with the same text everywhere.
-const unharmed = (run) => run.unharmed();
+export const unharmed = (run) => run.unharmed();
 
 /// The experiments: a check for each step, whose text is `exp.ID.NUMBER` in cluster-words.js. `mend` repairs everything, whatever happened.
+/// `node` must be in the ring.
 export const EXPERIMENTS = [
   {
     id: "stop",
+    node: "kvstore_b",
     mend: [["kvstore_b", "start"]],
     steps: [
       (run) => run.do("kvstore_b", "stop"),
@@ -141,6 +144,7 @@ export const EXPERIMENTS = [
   },
   {
     id: "pause",
+    node: "kvstore_c",
     mend: [["kvstore_c", "start"]],
     steps: [
       (run) => run.do("kvstore_c", "pause"),
@@ -154,6 +158,7 @@ export const EXPERIMENTS = [
   },
   {
     id: "wipe",
+    node: "kvstore_a",
     mend: [["kvstore_a", "start"]],
     steps: [
       async (run) => void (run.key = await run.orderAt("kvstore_a")),
@@ -181,7 +186,7 @@ export const EXPERIMENTS = [
       (run) => run.do("bus", "stop"),
       (run) => run.order(),
       (run) => run.unharmed(),
-      () => insist(["kvstore_a", "kvstore_b", "kvstore_c"].every(isWhole), "exp.notAll"),
+      () => insist(members().every(isWhole), "exp.notAll"),
       (run) => run.do("bus", "start"),
       (run) => run.order(),
       unharmed,
@@ -283,6 +288,8 @@ export class Experiment {
       const step = this.steps[number];
       this.set(step, "running");
       try {
+        const { node } = this.script;
+        if (node && number === 0) insist(members().includes(node), "exp.absent", { node });
         const note = await make(run);
         this.set(step, "ok", Array.isArray(note) ? note : null);
       } catch (error) {

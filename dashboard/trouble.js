@@ -33,7 +33,8 @@ export class Trouble {
 
   /** Processes an event `cluster` of the stream. */
   note({ has_quorum: hasQuorum, cluster, dispatching }) {
-    const nodes = cluster?.nodes ?? [];
+    const joining = new Set(cluster?.change?.nodes.filter((node) => node.role === "joining").map((node) => node.name));
+    const nodes = (cluster?.nodes ?? []).filter((node) => !joining.has(node.name));
     const refused = () => (nodes.length ? t("trouble.quorum", { up: nodes.filter((node) => node.up).length, all: nodes.length }) : t("trouble.kv"));
     const alarm = cluster?.alarms?.join(", ");
     if (alarm) this.set("kv", () => t("trouble.alarm", { alarm }));

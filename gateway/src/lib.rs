@@ -48,7 +48,7 @@ mod traces;
 mod visibility;
 mod zones;
 
-pub use cluster::{ChaosService, ChaosServices};
+pub use cluster::{ChaosService, ChaosServices, ChaosTask, TaskState};
 pub use config::Config;
 pub use history::HistoryArgs;
 pub use run::{run, run_switches, run_with_rabbit};

@@ -45,9 +45,10 @@ macro_rules! files {
 
 /// Everything that is served below `/dashboard/`.
 const FILES: &[(&str, &str)] = files! {
-    "address.js" "api.js" "app.js" "basemap.js" "camera.js" "card.js" "chaos.js" "cluster-journey.js"
-    "cluster-nodes.js" "cluster-ring.js" "cluster-words.js" "cluster.css" "cluster.js" "docs.css" "dom.js"
-    "experiments.js" "export.js" "filters.js" "format.js" "history.js" "i18n.js" "icon.svg" "index.html" "legend.js"
+    "address.js" "api.js" "app.js" "basemap.js" "camera.js" "card.js" "chaos.js" "cluster-change-words.js"
+    "cluster-change.js" "cluster-journey.js" "cluster-nodes.js" "cluster-ring.js" "cluster-words.js" "cluster.css"
+    "cluster.js" "docs.css" "dom.js" "experiments-ring.js" "experiments.js" "export.js" "filters.js" "format.js"
+    "history.js" "i18n.js" "icon.svg" "index.html" "legend.js"
     "map-drones.js" "map-orders.js" "map-parking.js" "map.js" "notice.js" "order-actions.js" "order-form.js"
     "panel.js" "past.js" "playback.js" "plot.js" "print.css" "promises.js" "recording.js" "request.js" "rome.js"
     "selection.js" "session.js" "slo.js" "sprites.js" "store.js" "stream.js" "style.css" "swarm-gl.js" "swarm-pixels.js" "swarm.js"
@@ -249,7 +250,10 @@ mod tests {
                 );
             }
             assert!(!text.contains("innerHTML"), "{name}: data must not become markup");
-            let foreign = text.replace("http://www.w3.org/", "");
+            // A namespace, and a command that is shown as text. Neither is fetched.
+            let foreign = text
+                .replace("http://www.w3.org/", "")
+                .replace("ring add kvstore_d=http://kvstore_d:9000", "");
             assert!(
                 !foreign.contains("http://") && !foreign.contains("https://"),
                 "{name}: own origin only"

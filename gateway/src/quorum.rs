@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use kv_api::RawValue;
+use kv_api::{NodeRole, RawValue};
 use kv_client::Kv;
 use serde::Deserialize;
 use tokio::time::timeout;
@@ -34,6 +34,19 @@ struct Cluster {
     #[serde(default)]
     alarms: Vec<String>,
     nodes: Vec<Node>,
+    /// Absent with etcd, and with an older kvfront.
+    change: Option<Change>,
+}
+
+#[derive(Deserialize)]
+struct Change {
+    nodes: Vec<Role>,
+}
+
+#[derive(Deserialize)]
+struct Role {
+    name: String,
+    role: NodeRole,
 }
 
 #[derive(Deserialize)]
@@ -44,6 +57,8 @@ struct Ring {
 
 #[derive(Deserialize)]
 struct Node {
+    #[serde(default)]
+    name: String,
     up: bool,
     last_answer_ms_ago: Option<u64>,
 }
@@ -76,9 +91,16 @@ pub(crate) fn has_quorum(cluster: &RawValue) -> bool {
 impl Cluster {
     fn has_quorum(&self) -> bool {
         let is_away = |node: &&Node| !node.up && node.last_answer_ms_ago.is_none_or(|ms| ms >= SILENT_AFTER_MS);
-        let away = self.nodes.iter().filter(is_away).count();
+        // A joining node counts for nothing while it is filled. If the joint phase misses it, the change goes back to copying.
+        let counts = |node: &&Node| !self.is_joining(&node.name);
+        let away = self.nodes.iter().filter(counts).filter(is_away).count();
         let list = self.ring.as_ref().map_or(self.nodes.len(), |ring| ring.list);
         !self.nodes.is_empty() && self.alarms.is_empty() && away + self.quorum <= list
+    }
+
+    fn is_joining(&self, name: &str) -> bool {
+        let mut roles = self.change.iter().flat_map(|change| &change.nodes);
+        roles.any(|node| node.name == name && node.role == NodeRole::Joining)
     }
 }
 
@@ -87,6 +109,25 @@ mod tests {
     use kv_client::testing::{Call, FakeKv, Fault};
 
     use super::*;
+
+    #[test]
+    fn a_joining_node_is_not_missed_and_a_leaving_one_is() {
+        let roles = [
+            ("a", "member"),
+            ("b", "member"),
+            ("c", "leaving"),
+            ("d", "joining"),
+            ("e", "joining"),
+        ];
+        for (away, expected) in [("de", true), ("ade", true), ("cd", true), ("ac", false), ("ab", false)] {
+            let nodes =
+                roles.map(|(name, role)| serde_json::json!({ "name": name, "role": role, "up": !away.contains(name) }));
+            let cluster =
+                serde_json::json!({ "quorum": 2, "ring": { "list": 3 }, "nodes": nodes, "change": { "nodes": nodes } });
+            let cluster = serde_json::value::to_raw_value(&cluster).unwrap();
+            assert_eq!(has_quorum(&cluster), expected, "{away} away");
+        }
+    }
 
     #[tokio::test]
     async fn nodes_that_are_slow_are_there_and_silent_ones_are_not() {

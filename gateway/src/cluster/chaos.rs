@@ -38,6 +38,36 @@ pub struct ChaosService<Mode = String, Action = String> {
     pub wanted: Mode,
     /// The actions that it supports.
     pub actions: Vec<Action>,
+    /// Its last `join` or `leave`. Only `kvstore_d` has these actions. It is listed from `join` until `leave` is done.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub task: Option<ChaosTask>,
+}
+
+/// An action that goes on after the response.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct ChaosTask {
+    /// Its name.
+    pub action: &'static str,
+    /// How far it is. A `join` is done when the change of the ring has begun.
+    pub state: TaskState,
+    /// Keys that it has written so that there is something to copy.
+    pub practice_keys: u32,
+    /// Why it failed.
+    pub error: Option<String>,
+}
+
+/// How far an action is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub enum TaskState {
+    /// It is under way.
+    Running,
+    /// It has succeeded.
+    Done,
+    /// It has ended with an error.
+    Failed,
 }
 
 /// The services into which failures can be injected.

@@ -35,12 +35,10 @@ use crate::clock::Clock;
 use crate::coalesce::Coalesced;
 use crate::config::Config;
 
-pub use chaos::{ChaosService, ChaosServices};
+pub use chaos::{ChaosService, ChaosServices, ChaosTask, TaskState};
 
 /// Least time between two reads of the cluster's state. Requests in between get the last result.
 const STATUS_INTERVAL: Duration = Duration::from_millis(400);
-/// The ring only changes with kvfront's settings.
-const RING_INTERVAL: Duration = Duration::from_secs(5);
 /// Most journeys of keys fetched at the same time; further requests are answered 503.
 const JOURNEYS_MAX: usize = 8;
 
@@ -127,7 +125,7 @@ impl ClusterView {
             rabbit_url: optional(&config.rabbit_management_url).map(|url| config.broker.complete(&url)),
             chaos_url: optional(&config.chaos_url),
             status: Coalesced::new(STATUS_INTERVAL),
-            ring: Coalesced::new(RING_INTERVAL),
+            ring: Coalesced::new(STATUS_INTERVAL),
             journeys: Semaphore::new(JOURNEYS_MAX),
         }
     }
