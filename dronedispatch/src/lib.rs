@@ -11,6 +11,7 @@
 //! Modules:
 //! - [`system`]: starts every service, and stops them in an order that loses nothing
 //! - [`ports`]: the listeners of all services
+//! - [`ring`]: reads and changes the ring of the process's own KV
 //! - [`cli`]: the settings
 //! - `security`: what `--secure` adds
 //! - [`status`]: the live status line
@@ -19,6 +20,7 @@
 pub mod chaos;
 pub mod cli;
 pub mod ports;
+pub mod ring;
 mod security;
 pub mod status;
 pub mod system;

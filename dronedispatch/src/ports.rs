@@ -10,6 +10,9 @@ use tokio::net::TcpListener;
 /// The kvstores of one process, as in compose: `kvstore_a`, `kvstore_b`, `kvstore_c`.
 pub const KVSTORES: [&str; 3] = ["kvstore_a", "kvstore_b", "kvstore_c"];
 
+/// The kvstore that may join them later. Its port follows theirs.
+pub const FOURTH_KVSTORE: &str = "kvstore_d";
+
 /// The open listeners of the whole system.
 #[derive(Debug)]
 pub struct Listeners {
@@ -45,18 +48,7 @@ impl Listeners {
     /// The first port that cannot be opened, with its service and the flag that moves it.
     pub async fn open(ip: IpAddr, port_base: u16, gateways: usize) -> Result<Self, BindError> {
         let open = async |service: &str, port: Port, above: u16| {
-            // Base 0 means any free port, for each service.
-            let port = if port_base == 0 {
-                0
-            } else {
-                port_base.saturating_add(port.offset + above)
-            };
-            bind(
-                service,
-                SocketAddr::new(ip, port),
-                "move every port with --port-base N (PORT_BASE)",
-            )
-            .await
+            open_at(service, address(ip, port_base, port.offset + above)).await
         };
         let mut kvstores = Vec::new();
         for (port, name) in ports::KVSTORES.into_iter().zip(KVSTORES) {
@@ -80,6 +72,30 @@ impl Listeners {
             },
         })
     }
+}
+
+fn address(ip: IpAddr, port_base: u16, offset: u16) -> SocketAddr {
+    // Base 0 means any free port, for each service.
+    let port = if port_base == 0 {
+        0
+    } else {
+        port_base.saturating_add(offset)
+    };
+    SocketAddr::new(ip, port)
+}
+
+/// Where [`FOURTH_KVSTORE`] listens. The port is opened only when that node exists.
+#[must_use]
+pub fn fourth_addr(ip: IpAddr, port_base: u16) -> SocketAddr {
+    address(ip, port_base, ports::KVSTORES[KVSTORES.len() - 1].offset + 1)
+}
+
+/// Opens the port of a service.
+///
+/// # Errors
+/// It cannot be opened. The error names the service and the flag that moves it.
+pub async fn open_at(service: &str, addr: SocketAddr) -> Result<TcpListener, BindError> {
+    bind(service, addr, "move every port with --port-base N (PORT_BASE)").await
 }
 
 /// The URL under which this machine reaches a listener.

@@ -1,4 +1,4 @@
-//! The live status line: orders waiting, flying and delivered, and the fleet by state.
+//! The live status line: orders waiting, flying and delivered, the fleet by state, and a change of the ring.
 //!
 //! On a terminal it is rewritten in place; elsewhere a plain line is printed now and then. Log lines and the
 //! access log go through [`Above`], so that they do not end up in the middle of it.
@@ -8,10 +8,13 @@ use std::io::{self, IsTerminal, Write as _};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kv_api::{RingPhase, RingStatus};
 use serde_json::Value;
 use service::Shutdown;
 use service::secrets::hide_passwords;
 use service::visible::visible_in_line;
+
+use crate::ring::RingClient;
 
 /// How often the line is renewed on a terminal.
 const LIVE_EVERY: Duration = Duration::from_millis(500);
@@ -82,18 +85,15 @@ fn show_live(bytes: &[u8]) {
     let _ = out.write_all(bytes).and_then(|()| out.flush());
 }
 
-/// Renews the line until `shutdown`, from the figures at `stats_url`.
-pub async fn show(client: http_client::Client, stats_url: String, shutdown: Shutdown) {
+/// Renews the line until `shutdown`, from the figures at `stats_url`. With etcd there is no `ring`.
+pub async fn show(client: http_client::Client, stats_url: String, ring: Option<RingClient>, shutdown: Shutdown) {
     let is_live = io::stdout().is_terminal();
     let every = if is_live { LIVE_EVERY } else { PLAIN_EVERY };
     let mut last = String::new();
     while shutdown.sleep(every).await {
         let line = tokio::select! {
             () = shutdown.stopped() => break,
-            stats = figures(&client, &stats_url) => match stats {
-                Ok(stats) => describe(&stats),
-                Err(error) => format!("no figures: {error}"),
-            },
+            line = line(&client, &stats_url, ring.as_ref()) => line,
         };
         if is_live {
             let mut live = live_line();
@@ -111,6 +111,33 @@ pub async fn show(client: http_client::Client, stats_url: String, shutdown: Shut
             show_live(b"\n");
         }
     }
+}
+
+async fn line(client: &http_client::Client, stats_url: &str, ring: Option<&RingClient>) -> String {
+    // A KV that does not respond shows in the other figures.
+    let change = async { describe_change(&ring?.status().await.ok()?.status) };
+    let (stats, change) = tokio::join!(figures(client, stats_url), change);
+    let line = match stats {
+        Ok(stats) => describe(&stats),
+        Err(error) => format!("no figures: {error}"),
+    };
+    // In front, because the end of a long line is cut.
+    match change {
+        Some(change) => format!("{change}  |  {line}"),
+        None => line,
+    }
+}
+
+/// The line's part for a change of the ring; `None` while it is settled.
+fn describe_change(ring: &RingStatus) -> Option<String> {
+    let mut part = format!("ring: {}", ring.phase.as_str());
+    if let (RingPhase::Copying, Some(left)) = (ring.phase, ring.keys_left) {
+        let _ = write!(part, ", {left} keys left");
+    }
+    if ring.waiting_for.is_some() {
+        part += ", waiting";
+    }
+    (ring.phase != RingPhase::Settled).then_some(part)
 }
 
 async fn figures(client: &http_client::Client, url: &str) -> Result<Value, http_client::Error> {
@@ -166,6 +193,19 @@ mod tests {
         live_line().clear();
         assert_eq!(screen.0, b"before\nWARN trouble\n");
         assert_eq!(in_place("orders"), b"\r\x1b[2K\x1b[?7lorders\x1b[?7h");
+    }
+
+    #[test]
+    fn the_ring_is_in_the_line_only_while_it_changes() {
+        let part = |phase: &str, waiting_for: Option<&str>| {
+            let ring = json!({
+                "number": 2, "phase": phase, "rf": 2, "nodes": [], "keys_left": 70, "waiting_for": waiting_for, "tidying": false,
+            });
+            describe_change(&serde_json::from_value(ring).unwrap())
+        };
+        assert_eq!(part("settled", None), None);
+        assert_eq!(part("copying", None).unwrap(), "ring: copying, 70 keys left");
+        assert_eq!(part("joint", Some("a node")).unwrap(), "ring: joint, waiting");
     }
 
     #[test]

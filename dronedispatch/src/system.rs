@@ -1,6 +1,7 @@
 //! Runs every service in one process, connected as in `compose.yml`, and stops them in an order that loses
 //! nothing.
 
+mod kv;
 mod optional;
 
 use std::ffi::OsString;
@@ -22,11 +23,14 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+use self::kv::KvListeners;
 use crate::chaos::bus::SwitchedBus;
-use crate::chaos::control::Control;
+use crate::chaos::control::{Control, Switches};
+use crate::chaos::growth::Growth;
 use crate::chaos::switch::{Action, Switch};
 use crate::cli::{Orders, UpArgs};
-use crate::ports::{KVSTORES, Listeners, ServiceListeners, url};
+use crate::ports::{Listeners, ServiceListeners, url};
+use crate::ring::{Reported, RingClient};
 use crate::status::{self, Above};
 use crate::{chaos, security};
 
@@ -128,6 +132,7 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
     if args.etcd().is_some() {
         listeners.kvstores.clear();
     }
+    let fourth = kv::open_fourth(args).await?;
     let (lb_url, kv_url) = (url(&listeners.rest.lb)?, url(&listeners.kvfront)?);
     let stats_url = format!(
         "{}/stats",
@@ -160,13 +165,12 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         Some(board) => board.switched(bus, &bus_stop),
         None => bus,
     };
-    let mut layers = start_kv(
-        args,
-        listeners.kvstores,
-        [listeners.kvfront, second_front],
-        &kv_urls,
-        board.as_mut(),
-    )?;
+    let kv_listeners = KvListeners {
+        stores: listeners.kvstores,
+        fourth,
+        fronts: [listeners.kvfront, second_front],
+    };
+    let mut layers = kv::start(args, kv_listeners, &kv_urls, &access, board.as_mut())?;
 
     let kv_ready = format!("{kv_url}/ready");
     let mut state = until_end(&mut layers, &shutdown, answers(&client, &kv_ready)).await?;
@@ -197,10 +201,11 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         state = until_end(&mut layers, &shutdown, answers(&client, &way)).await?;
     }
     if state.is_running() {
-        print_addresses(args, &lb_url, &kv_url, &store_urls);
+        let ring = args.etcd().is_none().then(|| RingClient::new(client.clone(), &kv_urls));
+        print_addresses(args, &lb_url, &kv_url, &node_urls(ring.as_ref(), store_urls).await);
         security::print_login(args, &access, &lb_url).await;
         status::say("Ctrl-C stops it.");
-        let show = tokio::spawn(status::show(client, stats_url, shutdown.child()));
+        let show = tokio::spawn(status::show(client, stats_url, ring, shutdown.child()));
         state = until_end(&mut layers, &shutdown, std::future::pending()).await?;
         shutdown.stop();
         // It stops with `shutdown`, so this does not wait for long.
@@ -232,6 +237,8 @@ async fn is_half_restored(client: &Client, kv_url: &str) -> bool {
 /// What `CHAOS=1` adds: a switch for each service, and the port that controls them.
 struct Switchboard {
     switches: Vec<Arc<Switch>>,
+    /// `None` with etcd.
+    growth: Option<Growth>,
     control: Control,
 }
 
@@ -239,6 +246,7 @@ impl Switchboard {
     async fn open() -> anyhow::Result<Self> {
         Ok(Self {
             switches: Vec::new(),
+            growth: None,
             control: Control::open().await.context("no port for CHAOS (--chaos)")?,
         })
     }
@@ -275,9 +283,11 @@ impl Switchboard {
 
     fn serve(self) -> Layer {
         let mut layer = Layer::new();
-        layer.start("chaos", |stop| {
-            Box::pin(self.control.serve(Arc::new(self.switches), stop))
-        });
+        let switches = Switches {
+            fixed: self.switches,
+            growth: self.growth,
+        };
+        layer.start("chaos", |stop| Box::pin(self.control.serve(switches, stop)));
         layer
     }
 }
@@ -304,50 +314,6 @@ fn door(args: &UpArgs, switch: Option<&Arc<Switch>>) -> DoorArgs {
         published: gate.or_else(|| args.door.published.clone()),
         ..args.door.clone()
     }
-}
-
-/// Starts the kvstores and the kvfronts.
-fn start_kv(
-    args: &UpArgs,
-    stores: Vec<TcpListener>,
-    fronts: [TcpListener; 2],
-    kv_urls: &str,
-    mut board: Option<&mut Switchboard>,
-) -> anyhow::Result<Vec<Layer>> {
-    // The names keep each key on its nodes, even if the ports change between starts.
-    let named = |(name, store)| url(store).map(|url| format!("{name}={url}"));
-    let backends = KVSTORES.into_iter().zip(&stores).map(named);
-    let backends = args
-        .etcd()
-        .unwrap_or(backends.collect::<Result<Vec<_>, _>>()?.join(","));
-    let mut nodes = Layer::new();
-    for (name, listener) in KVSTORES.into_iter().zip(stores) {
-        let db_file = args.data_dir.join(name).with_extension("db");
-        let mut config: kvstore::Config = settings("kvstore", [("--db-file", db_file.clone().into_os_string())])?;
-        let names = (name.to_owned(), "kvstore");
-        let switch = switch(&mut board, names, &listener, chaos::STORE_ACTIONS, Some(db_file))?;
-        config.door = door(args, switch.as_ref());
-        config.kv_url = Some(kv_urls.to_owned());
-        nodes.start_switched(name, listener, switch, move |listener, stop| {
-            kvstore::run(config.clone(), listener, stop)
-        });
-    }
-    let mut coordinator = Layer::new();
-    for (name, listener) in ["kvfront", "kvfront_2"].into_iter().zip(fronts) {
-        let mut config: kvfront::Config = settings("kvfront", [("--backends", backends.clone().into())])?;
-        let switch = switch(
-            &mut board,
-            (name.to_owned(), "kvfront"),
-            &listener,
-            chaos::SERVICE_ACTIONS,
-            None,
-        )?;
-        config.door = door(args, switch.as_ref());
-        coordinator.start_switched(name, listener, switch, move |listener, stop| {
-            kvfront::run(config.clone(), listener, stop)
-        });
-    }
-    Ok(vec![coordinator, nodes])
 }
 
 /// The addresses and the bus that the services around the KV use.
@@ -558,6 +524,13 @@ async fn answers(client: &Client, url: &str) -> anyhow::Result<()> {
             Err(_) => tokio::time::sleep(START_POLL).await,
         }
     }
+}
+
+/// The URLs of the ring's nodes. After a change of the ring they differ from `first`, those of the first three.
+async fn node_urls(ring: Option<&RingClient>, first: Vec<String>) -> Vec<String> {
+    let Some(ring) = ring else { return first };
+    let urls = |ring: Reported| ring.status.nodes.into_iter().map(|node| node.url).collect();
+    ring.status().await.map_or(first, urls)
 }
 
 /// Prints the addresses of the system.

@@ -20,10 +20,17 @@ use service::Shutdown;
 use service::http::{ApiError, Json, Limits, serve_router};
 use tokio::net::TcpListener;
 
+use super::growth::{Goal, Growth, Present};
 use super::switch::{Action, ActionError, Mode, Switch};
+use crate::ports::FOURTH_KVSTORE;
 
 /// The switches of one system.
-pub type Switches = Arc<Vec<Arc<Switch>>>;
+pub struct Switches {
+    /// Those of the services that always exist.
+    pub fixed: Vec<Arc<Switch>>,
+    /// The fourth kvstore. `None` with etcd.
+    pub growth: Option<Growth>,
+}
 
 /// The gateways' user name.
 const USER: &str = "gateway";
@@ -73,7 +80,7 @@ impl Control {
         let router = Router::new()
             .route("/chaos", get(list))
             .route("/chaos/{service}/{action}", post(act))
-            .with_state(switches)
+            .with_state(Arc::new(switches))
             .layer(from_fn(move |request, next| {
                 admit(Arc::clone(&expected), request, next)
             }));
@@ -101,7 +108,7 @@ async fn admit(expected: Arc<str>, request: Request, next: Next) -> Response {
     }
 }
 
-type Row = ChaosService<Mode, Action>;
+type Row = ChaosService<Mode, &'static str>;
 
 fn row(switch: &Switch) -> Row {
     ChaosService {
@@ -110,39 +117,83 @@ fn row(switch: &Switch) -> Row {
         address: switch.addr.map(|addr| addr.to_string()),
         mode: switch.now(),
         wanted: switch.wanted(),
-        actions: switch.actions.to_vec(),
+        actions: switch.actions.iter().map(|action| action.name()).collect(),
+        task: None,
     }
 }
 
-async fn list(State(switches): State<Switches>) -> Json<ChaosServices<Row>> {
-    let services = switches.iter().map(|switch| row(switch)).collect();
+fn fourth_row(Present { switch, task }: Present) -> Row {
+    let mut row = Row { task, ..row(&switch) };
+    row.actions.extend(Goal::ALL.map(Goal::name));
+    row
+}
+
+impl Switches {
+    fn fourth(&self) -> Option<Present> {
+        self.growth.as_ref()?.present()
+    }
+
+    /// The services that exist now. The fourth kvstore follows the other ones.
+    fn rows(&self) -> Vec<Row> {
+        let mut rows: Vec<_> = self.fixed.iter().map(|switch| row(switch)).collect();
+        if let Some(fourth) = self.fourth() {
+            let last = rows.iter().rposition(|row| row.kind == fourth.switch.kind);
+            rows.insert(last.map_or(0, |last| last + 1), fourth_row(fourth));
+        }
+        rows
+    }
+}
+
+async fn list(State(switches): State<Arc<Switches>>) -> Json<ChaosServices<Row>> {
+    let services = switches.rows();
     Json(ChaosServices { services })
 }
 
 async fn act(
-    State(switches): State<Switches>,
+    State(switches): State<Arc<Switches>>,
     Path((service, action)): Path<(String, String)>,
 ) -> Result<Json<Row>, ApiError> {
-    let switch = switches.iter().find(|switch| switch.name == service).ok_or_else(|| {
-        let names: Vec<_> = switches.iter().map(|switch| switch.name.as_str()).collect();
+    if let Some(growth) = switches.growth.as_ref().filter(|_| service == FOURTH_KVSTORE) {
+        return act_on_fourth(growth, &action).await.map(Json);
+    }
+    let switch = switches.fixed.iter().find(|switch| switch.name == service);
+    let switch = switch.ok_or_else(|| {
+        let names: Vec<_> = switches.rows().into_iter().map(|row| row.name).collect();
         ApiError::not_found(format!(
             "service: got {service:?}; one of {} is expected",
             names.join(", ")
         ))
     })?;
-    let action = Action::named(&action).ok_or_else(|| {
-        let names: Vec<_> = switch.actions.iter().map(|action| action.name()).collect();
+    request(switch, &action, &row(switch).actions)?;
+    Ok(Json(row(switch)))
+}
+
+async fn act_on_fourth(growth: &Growth, action: &str) -> Result<Row, ApiError> {
+    if let Some(goal) = Goal::named(action) {
+        let begun = growth.request(goal).await;
+        return begun
+            .map(fourth_row)
+            .map_err(|error| ApiError::conflict(format!("{error:#}")));
+    }
+    let absent = || ApiError::conflict(format!("{FOURTH_KVSTORE} does not exist; `join` creates it"));
+    let fourth = growth.present().ok_or_else(absent)?;
+    request(&fourth.switch, action, &fourth_row(fourth.clone()).actions)?;
+    Ok(fourth_row(fourth))
+}
+
+/// Requests the action of this name. `expected` are the names for the error.
+fn request(switch: &Switch, action: &str, expected: &[&str]) -> Result<(), ApiError> {
+    let action = Action::named(action).ok_or_else(|| {
         ApiError::invalid(format!(
             "action: got {action:?}; one of {} is expected",
-            names.join(", ")
+            expected.join(", ")
         ))
     })?;
     switch.request(action).map_err(|refused| match refused {
         ActionError::NotPossible { .. } => ApiError::invalid(refused.to_string()),
         ActionError::Runs(_) => ApiError::conflict(refused.to_string()),
         ActionError::Failed(_) => ApiError::unavailable(refused.to_string()),
-    })?;
-    Ok(Json(row(switch)))
+    })
 }
 
 #[cfg(test)]
@@ -159,7 +210,11 @@ mod tests {
         assert_ne!(control.password, another.password, "another at every start");
         let switch = Switch::new(("drone-1".to_owned(), "drone"), None, DRONE_ACTIONS, None);
         let stop = Shutdown::new();
-        let served = tokio::spawn(control.serve(Arc::new(vec![Arc::clone(&switch)]), stop.clone()));
+        let switches = Switches {
+            fixed: vec![Arc::clone(&switch)],
+            growth: None,
+        };
+        let served = tokio::spawn(control.serve(switches, stop.clone()));
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
         let pause = async |base: &str| {
             let answer = client

@@ -10,6 +10,7 @@
 //! - *Slow* delays every chunk of bytes by [`gate::SLOW_BY`].
 //! - *Isolate* closes the service's connections and lets none through, as without a network. The service
 //!   keeps running.
+//! - *Join* and *leave* add a [`fourth`] kvstore to the ring and remove it ([`growth`]).
 //!
 //! Calls of a service to others pass a gate too, and it has its own view of the bus. The crash of a machine
 //! cannot be shown, because all services share one process.
@@ -17,7 +18,10 @@
 pub mod bus;
 pub mod control;
 pub mod drone;
+pub mod fourth;
 pub mod gate;
+pub mod growth;
+pub mod practice;
 pub mod switch;
 
 use switch::Action::{self, Isolate, Pause, Slow, Start, Stop, Wipe};
