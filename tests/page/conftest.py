@@ -1,0 +1,31 @@
+"""The browser for the tests that pytest runs."""
+
+from collections.abc import Iterator
+
+import pytest
+from checks import CHROMIUM_ARGUMENTS, chromium
+from playwright.sync_api import Browser, Page, expect, sync_playwright
+
+# Until the page shows something, on a busy machine.
+SHOWN_MS = 60_000
+
+
+@pytest.fixture(scope="session")
+def browser() -> Iterator[Browser]:
+    expect.set_options(timeout=SHOWN_MS)
+    with sync_playwright() as playwright:
+        launched = playwright.chromium.launch(executable_path=chromium(), args=CHROMIUM_ARGUMENTS)
+        yield launched
+        launched.close()
+
+
+@pytest.fixture
+def page(browser: Browser) -> Iterator[Page]:
+    """A wide page in English. An error of its scripts fails the test."""
+    errors: list[str] = []
+    opened = browser.new_page(viewport={"width": 1440, "height": 900}, locale="en-GB")
+    opened.set_default_timeout(SHOWN_MS)
+    opened.on("pageerror", lambda error: errors.append(str(error)))
+    yield opened
+    opened.close()
+    assert not errors
