@@ -6,6 +6,7 @@
     reason = "a panic in a test, its helpers included, is the report"
 )]
 
+mod changing;
 mod collecting;
 mod conditions;
 mod consistency;

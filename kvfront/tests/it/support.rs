@@ -12,7 +12,7 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     List, NodeEnvelope, NodeEnvelopeReply, PageRecord, PageReply, PageRequest, RingReply, RingRequest,
 };
-use register::ring::Document;
+use register::ring::{Adoption, Document};
 use register::{Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -233,11 +233,16 @@ impl Store {
 
     /// Its answer to a question about its ring document, which it gives under any ring.
     pub(crate) async fn ring_reply(&self) -> RingReply {
+        self.adopt(None).await
+    }
+
+    /// Tells it a document, as a coordinator would.
+    pub(crate) async fn adopt(&self, adoption: Option<Adoption>) -> RingReply {
         let request = RingRequest {
             clock: now(),
             sender: 1,
             epoch: Epoch::default(),
-            adoption: None,
+            adoption,
         };
         self.ask("ring", &request).await
     }

@@ -1,0 +1,291 @@
+//! The ring changes while it serves: nodes join, leave and are replaced, and the number of copies changes.
+
+mod rig;
+
+use register::Key;
+use serde_json::{Value, json};
+
+use self::rig::{CRAWL, FAST, KEYS, Rig, SLOW};
+use crate::support::{metric, until};
+
+fn waits_for(status: &Value, node: &str) -> bool {
+    status["waiting_for"].as_str().is_some_and(|why| why.contains(node))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_nodes_join_under_writes_and_leave_again() {
+    let mut rig = Rig::start(3, 2, 5, FAST).await;
+    rig.begin(&[0, 1, 2, 3, 4], 2).await;
+    for round in 0.. {
+        let (key, value) = (format!("k{}", round % KEYS), json!(format!("round {round}")));
+        rig.client().put(&key, value.clone()).await;
+        rig.expected.insert(key, Some(value));
+        if rig.client().get("/ring/change").await.1["phase"] == "settled" {
+            break;
+        }
+        assert!(round < 100_000, "the change does not end");
+    }
+    let status = rig.ends("completed").await;
+    let phases: Vec<&Value> = status["phases"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|seen| &seen["phase"])
+        .collect();
+    assert_eq!(phases[phases.len() - 3..], ["copying", "joint", "settled"]);
+    assert_eq!(metric(rig.client(), "ring_number").await, status["number"]);
+
+    rig.begin(&[0, 3, 4], 2).await;
+    rig.status("settled", |status| status["phase"] == "settled").await;
+    for store in [1, 2] {
+        rig.stores[store].stop().await;
+        rig.stores[store].lose_disk();
+    }
+    rig.ends("completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_node_is_replaced_and_then_another_is_removed() {
+    let mut rig = Rig::start(4, 2, 5, FAST).await;
+    rig.stores[1].stop().await;
+    let newcomer = json!({ "name": "n4", "url": rig.stores[4].url(), "replaces": "n1" });
+    rig.request(json!({ "nodes": ["n0", "n2", "n3", newcomer] })).await;
+    rig.ends("completed").await;
+
+    // These writes leave hints on spares that are about to become homes.
+    rig.stores[2].stop().await;
+    for n in 0..40 {
+        rig.client().put(&format!("k{n}"), json!("later")).await;
+        rig.expected.insert(format!("k{n}"), Some(json!("later")));
+    }
+    rig.request(json!({ "nodes": ["n0", "n3", "n4"] })).await;
+    rig.ends("completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_stays_away_does_not_stop_the_change_and_is_filled_afterwards() {
+    let mut rig = Rig::start(3, 2, 5, FAST).await;
+    rig.stores[0].stop().await;
+    rig.begin(&[0, 1, 2, 3, 4], 2).await;
+    let is_left_untidy = |status: &Value| status["last_change"] == "completed" && waits_for(status, "n0");
+    let status = rig.status("completed without n0", is_left_untidy).await;
+    assert_eq!(status["tidying"], true);
+    rig.check_values().await;
+    rig.stores[0].start_again().await;
+    rig.ends("completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_three_copies_any_two_nodes_may_die_and_the_copies_can_be_fewer_again() {
+    let mut rig = Rig::start(5, 2, 5, FAST).await;
+    rig.request(json!({ "rf": 3 })).await;
+    rig.ends("completed").await;
+    for store in [1, 3] {
+        rig.stores[store].stop().await;
+    }
+    rig.check_values().await;
+    for store in [1, 3] {
+        rig.stores[store].start_again().await;
+    }
+    rig.request(json!({ "rf": 1 })).await;
+    assert_eq!(rig.ends("completed").await["rf"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_node_with_large_values_grows_to_three() {
+    let mut rig = Rig::start(1, 1, 3, FAST).await;
+    for n in 0..6 {
+        let (key, value) = (format!("k{n}5"), json!("x".repeat(500_000)));
+        rig.client().put(&key, value.clone()).await;
+        rig.expected.insert(key, Some(value));
+    }
+    rig.begin(&[0, 1, 2], 2).await;
+    rig.ends("completed").await;
+    rig.stores[0].stop().await;
+    rig.check_values().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn when_the_newcomers_die_the_change_waits_is_abandoned_and_begins_again_with_them() {
+    let mut rig = Rig::start(3, 2, 5, CRAWL).await;
+    rig.begin(&[0, 1, 2, 3, 4], 2).await;
+    rig.copied(2).await;
+    for store in [3, 4] {
+        rig.stores[store].stop().await;
+    }
+    let status = rig
+        .status("waiting", |status| waits_for(status, "n3") && waits_for(status, "n4"))
+        .await;
+    assert_eq!(status["phase"], "copying");
+    rig.check_values().await;
+    rig.client().until_ready().await;
+    rig.abandon().await;
+    rig.ends("abandoned").await;
+
+    for store in [3, 4] {
+        rig.stores[store].start_again().await;
+    }
+    rig.set_pace(FAST).await;
+    for store in [3, 4] {
+        let is_empty = async || {
+            let reply = rig.stores[store].ring_reply().await;
+            reply.records == 0 && reply.status.generation == 0
+        };
+        until("the newcomer has dropped its copies", is_empty).await;
+    }
+    rig.begin(&[0, 1, 2, 3, 4], 2).await;
+    rig.ends("completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_abandoned_removal_leaves_no_copies_behind() {
+    let rig = Rig::start(4, 2, 4, SLOW / 2).await;
+    rig.begin(&[0, 1, 2], 2).await;
+    rig.copied(10).await;
+    rig.abandon().await;
+    rig.ends("abandoned").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_kvfront_shows_the_progress_and_another_drives_when_the_driver_dies() {
+    let mut rig = Rig::start(3, 2, 4, CRAWL).await;
+    rig.begin(&[0, 1, 2, 3], 2).await;
+    rig.copied(1).await;
+    rig.start_front(FAST).await;
+    let status = rig.copied(3).await;
+    let left = status["keys_left"].as_u64().unwrap();
+    assert!((KEYS as u64 / 4..KEYS as u64).contains(&left), "{status}");
+    assert!(status["seconds_left"].as_u64() > Some(5), "{status}");
+    rig.stop_front().await;
+    rig.ends("completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_restart_of_everything_no_key_is_copied_again() {
+    let mut rig = Rig::start(3, 2, 4, SLOW / 2).await;
+    rig.begin(&[0, 1, 2, 3], 2).await;
+    rig.copied(25).await;
+    rig.stop_front().await;
+    let ring = rig.ring().await;
+    let had = rig.stores[3].records(ring.epoch()).await.len();
+    let gets = |key: &&String| ring.preference(&Key::data(key)).lists.future_homes().len() == 1;
+    let all = rig.expected.keys().filter(gets).count();
+    assert!((25..all).contains(&had), "{had} of {all}");
+    for store in &mut rig.stores {
+        store.stop().await;
+        store.start_again().await;
+    }
+    rig.start_front(SLOW).await;
+    let most = std::sync::atomic::AtomicU64::new(0);
+    rig.status("settled", |status| {
+        let copied = status["keys_copied"].as_u64().unwrap_or(0);
+        most.fetch_max(copied, std::sync::atomic::Ordering::Relaxed);
+        status["phase"] == "settled"
+    })
+    .await;
+    let most = most.into_inner();
+    assert!(
+        (25..=all as u64).contains(&most),
+        "{most} keys were copied, {all} had to be"
+    );
+    rig.set_pace(FAST).await;
+    rig.ends("completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_keys_stay_deleted_and_a_lock_is_held_through_the_change() {
+    let mut rig = Rig::start(3, 2, 6, CRAWL).await;
+    let acquire = async |rig: &Rig| rig.client().post("/lock/acquire/l?ttl_sec=600", json!({})).await.1;
+    let held = acquire(&rig).await;
+    assert_eq!(held["ok"], true, "{held}");
+    // No node stays, so the lock has to be copied.
+    rig.begin(&[3, 4, 5], 2).await;
+    rig.copied(3).await;
+    // The first keys in key order have been copied, and the others not.
+    for (key, value) in rig.expected.clone().into_iter().take(KEYS / 2) {
+        assert!(value.is_some());
+        assert_eq!(rig.client().delete(&format!("/kv/{key}")).await.0, 200);
+        rig.expected.insert(key, None);
+    }
+    rig.set_pace(FAST).await;
+    rig.ends("completed").await;
+    let epoch = rig.ring().await.epoch();
+    for store in 3..6 {
+        let is_collected = async || {
+            let records = rig.stores[store].records(epoch).await;
+            let mut data = records.iter().filter(|record| record.key.is_data());
+            data.all(|record| rig.expected[record.key.name()].is_some())
+        };
+        until("the tombstones are collected", is_collected).await;
+    }
+    rig.check_values().await;
+
+    assert_eq!(acquire(&rig).await["ok"], false);
+    let release = format!("/lock/release/l?token={}", held["token"].as_str().unwrap());
+    assert_eq!(rig.client().post(&release, json!({})).await.1["ok"], true);
+    let next = acquire(&rig).await;
+    assert!(next["fence"].as_u64() > held["fence"].as_u64(), "{held} {next}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_newcomer_and_a_member_that_lose_their_disks_while_copying_are_filled() {
+    for wiped in [3, 0] {
+        let mut rig = Rig::start(3, 2, 4, CRAWL).await;
+        rig.begin(&[0, 1, 2, 3], 2).await;
+        rig.copied(2).await;
+        rig.stores[wiped].stop().await;
+        rig.stores[wiped].lose_disk();
+        rig.stores[wiped].start_again().await;
+        rig.set_pace(FAST).await;
+        rig.ends("completed").await;
+        assert_eq!(rig.stores[wiped].ring_reply().await.status.generation, 2);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
+    let mut rig = Rig::start(3, 2, 5, CRAWL).await;
+    rig.begin(&[0, 1, 2, 3, 4], 2).await;
+    rig.copied(1).await;
+    rig.stop_front().await;
+    // As if the driver had gone joint, and had died together with the newcomers.
+    let ring = rig.ring().await;
+    let joint = kvfront::ring::Ring::of(ring.document().join().unwrap(), &[]).unwrap();
+    for store in [3, 4] {
+        rig.stores[store].stop().await;
+    }
+    for store in 0..3 {
+        rig.stores[store].adopt(joint.adoption_for(&format!("n{store}"))).await;
+    }
+    rig.start_front(FAST).await;
+    let status = rig
+        .status("back", |status| status["phase"] == "copying" && waits_for(status, "n3"))
+        .await;
+    assert_eq!(status["number"], 4);
+    rig.check_values().await;
+    for store in [3, 4] {
+        rig.stores[store].start_again().await;
+    }
+    rig.ends("completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_look_carries_over_what_copying_has_left() {
+    let mut rig = Rig::start(3, 2, 6, CRAWL).await;
+    rig.begin(&[3, 4, 5], 2).await;
+    rig.copied(1).await;
+    rig.stop_front().await;
+    let ring = rig.ring().await;
+    let joint = kvfront::ring::Ring::of(ring.document().join().unwrap(), &[]).unwrap();
+    for (n, store) in rig.stores.iter().enumerate() {
+        store.adopt(joint.adoption_for(&format!("n{n}"))).await;
+    }
+    // At this pace only the look can bring the keys there in time.
+    rig.start_front(CRAWL).await;
+    rig.status("completed", |status| status["last_change"] == "completed")
+        .await;
+    for store in 0..3 {
+        rig.stores[store].stop().await;
+    }
+    rig.check_values().await;
+}

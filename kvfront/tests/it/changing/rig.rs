@@ -1,0 +1,206 @@
+//! Named kvstores and kvfronts that can all be stopped, and the keys that they should hold.
+
+use std::collections::BTreeMap;
+
+use kvfront::ring::Ring;
+use register::Key;
+use serde_json::{Value, json};
+use service::Shutdown;
+use tokio::task::JoinHandle;
+
+use crate::support::{Client, Store, any_port, eventually, listen, until};
+
+/// Keys that a rig begins with.
+pub(super) const KEYS: usize = 200;
+/// A pace at which a change takes far longer than a test waits.
+pub(super) const CRAWL: u32 = 2;
+/// A pace at which a change takes a few seconds.
+pub(super) const SLOW: u32 = 50;
+pub(super) const FAST: u32 = 20_000;
+
+struct Running {
+    client: Client,
+    shutdown: Shutdown,
+    task: JoinHandle<anyhow::Result<()>>,
+}
+
+pub(super) struct Rig {
+    /// Store `i` is named `n{i}`.
+    pub(super) stores: Vec<Store>,
+    /// What each key should hold; `None` once it is deleted.
+    pub(super) expected: BTreeMap<String, Option<Value>>,
+    fronts: Vec<Running>,
+    /// The size and the RF of the first ring.
+    first: (usize, usize),
+    _dir: tempfile::TempDir,
+}
+
+impl Rig {
+    /// A ring of `members` stores with [`KEYS`] keys, further empty stores up to `stores`, and one kvfront.
+    pub(super) async fn start(members: usize, rf: usize, stores: usize, pace: u32) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut started = Vec::new();
+        for store in 0..stores {
+            started.push(Store::start(dir.path(), &format!("n{store}")).await);
+        }
+        let mut rig = Self {
+            stores: started,
+            expected: (0..KEYS).map(|n| (format!("k{n}"), Some(json!(n)))).collect(),
+            fronts: Vec::new(),
+            first: (members, rf),
+            _dir: dir,
+        };
+        rig.start_front(pace).await;
+        until("all nodes vote", async || {
+            let (_, report) = rig.client().get("/cluster").await;
+            let votes = |node: &Value| node["up"] == true && node["standing"] == "voting";
+            report["nodes"].as_array().unwrap().iter().all(votes)
+        })
+        .await;
+        let puts = rig
+            .expected
+            .iter()
+            .map(|(key, value)| rig.client().put(key, json!(value)));
+        futures_util::future::join_all(puts).await;
+        rig
+    }
+
+    pub(super) fn entry(&self, store: usize) -> String {
+        format!("n{store}=http://{}", self.stores[store].addr)
+    }
+
+    /// Starts a further kvfront with the settings of the first ring. From now on it is [`Self::client`].
+    pub(super) async fn start_front(&mut self, pace: u32) {
+        let backends: Vec<String> = (0..self.first.0).map(|store| self.entry(store)).collect();
+        let args = [
+            "kvfront".to_owned(),
+            format!("--backends={}", backends.join(",")),
+            format!("--rf={}", self.first.1),
+            format!("--repair-keys-per-sec={pace}"),
+            "--hint-flush-sec=0.3".to_owned(),
+            "--collect-every-sec=0.3".to_owned(),
+            "--tombstone-keep-sec=0.3".to_owned(),
+        ];
+        let config: kvfront::Config = service::settings::try_parse_from(args.iter().map(String::as_str)).unwrap();
+        let (listener, shutdown) = (listen(any_port()).await, Shutdown::new());
+        let client = Client::of(format!("http://{}", listener.local_addr().unwrap()));
+        let task = tokio::spawn(kvfront::run(config, listener, shutdown.clone()));
+        client.until_ready().await;
+        self.fronts.push(Running { client, shutdown, task });
+    }
+
+    /// Stops the kvfront that was started first.
+    pub(super) async fn stop_front(&mut self) {
+        let Running { client, shutdown, task } = self.fronts.remove(0);
+        drop(client);
+        shutdown.stop();
+        task.await.unwrap().unwrap();
+    }
+
+    /// Replaces the only kvfront by one with another pace.
+    pub(super) async fn set_pace(&mut self, pace: u32) {
+        self.stop_front().await;
+        self.start_front(pace).await;
+    }
+
+    pub(super) fn client(&self) -> &Client {
+        &self.fronts.last().unwrap().client
+    }
+
+    /// Begins a change towards a ring of these stores.
+    pub(super) async fn begin(&self, stores: &[usize], rf: usize) {
+        let nodes: Vec<String> = stores.iter().map(|store| self.entry(*store)).collect();
+        self.request(json!({ "nodes": nodes, "rf": rf })).await;
+    }
+
+    pub(super) async fn request(&self, body: Value) {
+        let (status, answer) = self.client().put_raw("/ring", body.to_string()).await;
+        assert_eq!(status, 202, "{answer}");
+    }
+
+    pub(super) async fn abandon(&self) {
+        let (status, answer) = self.client().delete("/ring/change").await;
+        assert!(status < 300, "{status} {answer}");
+    }
+
+    /// Waits for a status of which `holds` is true.
+    pub(super) async fn status(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
+        let last = std::sync::Mutex::new(Value::Null);
+        eventually(what, || async {
+            let (_, status) = self.client().get("/ring/change").await;
+            let brief = json!([
+                status["number"],
+                status["phase"],
+                status["tidying"],
+                status["waiting_for"]
+            ]);
+            // Shown if the test fails.
+            if std::mem::replace(&mut *last.lock().unwrap(), brief.clone()) != brief {
+                println!("{what}: {brief}");
+            }
+            holds(&status).then_some(status)
+        })
+        .await
+    }
+
+    /// Waits until at least so many keys are copied, and the change is still copying.
+    pub(super) async fn copied(&self, keys: u64) -> Value {
+        let has_copied = |status: &Value| status["phase"] == "copying" && status["keys_copied"].as_u64() >= Some(keys);
+        self.status("keys are copied", has_copied).await
+    }
+
+    /// Waits for the end of the change and of the tidying. Then every key has to be right, and on its homes only.
+    pub(super) async fn ends(&self, how: &str) -> Value {
+        self.status(how, |status| status["last_change"] == how).await;
+        let status = self.status("tidy", |status| status["tidying"] == false).await;
+        let ring = self.ring().await;
+        until("each key is on its homes only", async || {
+            self.misplaced(&ring).await.is_empty()
+        })
+        .await;
+        self.check_values().await;
+        self.client().until_ready().await;
+        status
+    }
+
+    pub(super) async fn check_values(&self) {
+        for (key, value) in &self.expected {
+            assert_eq!(self.client().value(key).await, *value, "{key}");
+        }
+    }
+
+    /// The ring of the newest document on a running store.
+    pub(super) async fn ring(&self) -> Ring {
+        let mut documents = Vec::new();
+        for store in self.stores.iter().filter(|store| store.is_running()) {
+            documents.extend(store.ring_reply().await.document);
+        }
+        Ring::of(
+            documents.into_iter().max_by_key(|document| document.number).unwrap(),
+            &[],
+        )
+        .unwrap()
+    }
+
+    /// The keys with a value that are not on exactly their homes, or are marked as hints.
+    pub(super) async fn misplaced(&self, ring: &Ring) -> Vec<String> {
+        let mut holders: BTreeMap<Key, Vec<usize>> = BTreeMap::new();
+        for (node, backend) in ring.backends().iter().enumerate() {
+            let store: usize = backend.name[1..].parse().unwrap();
+            for record in self.stores[store].records(ring.epoch()).await {
+                if record.held.state.is_some_and(|state| state.value.is_some()) {
+                    let holder = if record.hint_for.is_some() { usize::MAX } else { node };
+                    holders.entry(record.key).or_default().push(holder);
+                }
+            }
+        }
+        let is_misplaced = |name: &&String| {
+            let key = Key::data(name);
+            let mut homes = ring.preference(&key).nodes[..ring.rf()].to_vec();
+            homes.sort_unstable();
+            holders.get(&key) != Some(&homes)
+        };
+        let live = self.expected.iter().filter(|(_, value)| value.is_some());
+        live.map(|(key, _)| key).filter(is_misplaced).cloned().collect()
+    }
+}
