@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt};
+use register::change::Answer;
 use register::membership::{NodeRequest, NodeStatus, Peer};
 use register::message::List;
 use register::refill::Refill;
@@ -33,7 +34,8 @@ use super::maintenance;
 use super::pace::Pace;
 use super::report::Report;
 use super::worker::{Worker, WorkerState, pause_or_news};
-use crate::front::Front;
+use crate::front::{Front, KeyCommand};
+use crate::fronts::follow_successor;
 use crate::transport::why_not_voting;
 
 /// The interval between two checks for a node to fill, unless news triggers one sooner.
@@ -223,6 +225,19 @@ async fn vote(front: &Front, node: usize, status: &NodeStatus, above: Ballot, ot
     }
 }
 
+/// Decides a proposal for the next document that some node has accepted. If it is chosen, the lost disk may have answered under that
+/// document already, so the node must not vote under this one.
+async fn has_no_successor(front: &Front, key: &Key) -> bool {
+    if !maintenance::settle(front, key).await {
+        return false;
+    }
+    if maintenance::answered(front.run_pinned(KeyCommand::get(key.clone())).await) == Ok(Answer::Absent) {
+        return true;
+    }
+    follow_successor(front).await;
+    false
+}
+
 /// Tells each of these nodes the same; all of them have to do it.
 async fn tell_all(front: &Front, nodes: &[usize], request: &NodeRequest) -> Result<(), String> {
     let told = nodes.iter().map(|&node| async move {
@@ -297,6 +312,9 @@ impl Pass<'_> {
 
     async fn fill_key(&self, key: &Key) -> bool {
         let front = &self.worker.front;
+        if key.is_ring() && !has_no_successor(front, key).await {
+            return false;
+        }
         let preference = front.ring.preference(key);
         let Some(rank) = preference.rank_of(self.node) else {
             return true;

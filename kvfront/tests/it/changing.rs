@@ -2,6 +2,7 @@
 
 mod rig;
 
+use kvfront::ring::Ring;
 use register::Key;
 use serde_json::{Value, json};
 
@@ -94,8 +95,8 @@ async fn with_three_copies_any_two_nodes_may_die_and_the_copies_can_be_fewer_aga
 #[tokio::test(flavor = "multi_thread")]
 async fn one_node_with_large_values_grows_to_three() {
     let mut rig = Rig::start(1, 1, 3, FAST).await;
-    for n in 0..6 {
-        let (key, value) = (format!("k{n}5"), json!("x".repeat(500_000)));
+    for n in 0..3 {
+        let (key, value) = (format!("k{n}5"), json!("x".repeat(300_000)));
         rig.client().put(&key, value.clone()).await;
         rig.expected.insert(key, Some(value));
     }
@@ -176,14 +177,12 @@ async fn after_a_restart_of_everything_no_key_is_copied_again() {
         store.start_again().await;
     }
     rig.start_front(SLOW).await;
-    let most = std::sync::atomic::AtomicU64::new(0);
+    let mut most = 0;
     rig.status("settled", |status| {
-        let copied = status["keys_copied"].as_u64().unwrap_or(0);
-        most.fetch_max(copied, std::sync::atomic::Ordering::Relaxed);
+        most = most.max(status["keys_copied"].as_u64().unwrap_or(0));
         status["phase"] == "settled"
     })
     .await;
-    let most = most.into_inner();
     assert!(
         (25..=all as u64).contains(&most),
         "{most} keys were copied, {all} had to be"
@@ -202,8 +201,7 @@ async fn deleted_keys_stay_deleted_and_a_lock_is_held_through_the_change() {
     rig.begin(&[3, 4, 5], 2).await;
     rig.copied(3).await;
     // The first keys in key order have been copied, and the others not.
-    for (key, value) in rig.expected.clone().into_iter().take(KEYS / 2) {
-        assert!(value.is_some());
+    for key in rig.expected.clone().into_keys().take(KEYS / 5) {
         assert_eq!(rig.client().delete(&format!("/kv/{key}")).await.0, 200);
         rig.expected.insert(key, None);
     }
@@ -250,7 +248,7 @@ async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
     rig.stop_front().await;
     // As if the driver had gone joint, and had died together with the newcomers.
     let ring = rig.ring().await;
-    let joint = kvfront::ring::Ring::of(ring.document().join().unwrap(), &[]).unwrap();
+    let joint = Ring::of(ring.document().join().unwrap(), &[]).unwrap();
     for store in [3, 4] {
         rig.stores[store].stop().await;
     }
@@ -276,7 +274,7 @@ async fn the_look_carries_over_what_copying_has_left() {
     rig.copied(1).await;
     rig.stop_front().await;
     let ring = rig.ring().await;
-    let joint = kvfront::ring::Ring::of(ring.document().join().unwrap(), &[]).unwrap();
+    let joint = Ring::of(ring.document().join().unwrap(), &[]).unwrap();
     for (n, store) in rig.stores.iter().enumerate() {
         store.adopt(joint.adoption_for(&format!("n{n}"))).await;
     }

@@ -1,22 +1,29 @@
 //! Named kvstores and kvfronts that can all be stopped, and the keys that they should hold.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
+use futures_util::stream::{self, StreamExt};
 use kvfront::ring::Ring;
 use register::Key;
 use serde_json::{Value, json};
 use service::Shutdown;
 use tokio::task::JoinHandle;
 
-use crate::support::{Client, Store, any_port, eventually, listen, until};
+use crate::support::{Client, Store, any_port, listen, until};
 
 /// Keys that a rig begins with.
 pub(super) const KEYS: usize = 200;
 /// A pace at which a change takes far longer than a test waits.
-pub(super) const CRAWL: u32 = 2;
+pub(super) const CRAWL: u32 = 1;
 /// A pace at which a change takes a few seconds.
 pub(super) const SLOW: u32 = 50;
 pub(super) const FAST: u32 = 20_000;
+
+/// A change on a loaded machine has to get to the expected status within this time.
+const STATUS_DEADLINE: Duration = Duration::from_secs(45);
+const PARALLEL_CALLS: usize = 16;
+const POLL_EVERY: Duration = Duration::from_millis(50);
 
 struct Running {
     client: Client,
@@ -57,11 +64,10 @@ impl Rig {
             report["nodes"].as_array().unwrap().iter().all(votes)
         })
         .await;
-        let puts = rig
-            .expected
-            .iter()
-            .map(|(key, value)| rig.client().put(key, json!(value)));
-        futures_util::future::join_all(puts).await;
+        let put = async |(key, value): (&String, &Option<Value>)| drop(rig.client().put(key, json!(value)).await);
+        stream::iter(&rig.expected)
+            .for_each_concurrent(PARALLEL_CALLS, put)
+            .await;
         rig
     }
 
@@ -124,23 +130,19 @@ impl Rig {
     }
 
     /// Waits for a status of which `holds` is true.
-    pub(super) async fn status(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        let last = std::sync::Mutex::new(Value::Null);
-        eventually(what, || async {
+    pub(super) async fn status(&self, what: &str, mut holds: impl FnMut(&Value) -> bool) -> Value {
+        let deadline = Instant::now() + STATUS_DEADLINE;
+        loop {
             let (_, status) = self.client().get("/ring/change").await;
-            let brief = json!([
-                status["number"],
-                status["phase"],
-                status["tidying"],
-                status["waiting_for"]
-            ]);
-            // Shown if the test fails.
-            if std::mem::replace(&mut *last.lock().unwrap(), brief.clone()) != brief {
-                println!("{what}: {brief}");
+            if holds(&status) {
+                return status;
             }
-            holds(&status).then_some(status)
-        })
-        .await
+            assert!(
+                Instant::now() < deadline,
+                "not within {STATUS_DEADLINE:?}: {what}: {status}"
+            );
+            tokio::time::sleep(POLL_EVERY).await;
+        }
     }
 
     /// Waits until at least so many keys are copied, and the change is still copying.
@@ -164,9 +166,12 @@ impl Rig {
     }
 
     pub(super) async fn check_values(&self) {
-        for (key, value) in &self.expected {
+        let check = async |(key, value): (&String, &Option<Value>)| {
             assert_eq!(self.client().value(key).await, *value, "{key}");
-        }
+        };
+        stream::iter(&self.expected)
+            .for_each_concurrent(PARALLEL_CALLS, check)
+            .await;
     }
 
     /// The ring of the newest document on a running store.
