@@ -25,8 +25,8 @@ const mib = (bytes) => (bytes ? `${count(bytes / 2 ** 20)} MiB` : "–");
 
 /// The part of the ring that it is a home of; during a change also the next one.
 function share({ home_partitions: partitions, inRing }, { ring, change }) {
-  const now = amount((100 * partitions) / ring.partitions, " %");
-  return Number.isFinite(inRing?.next_share) ? `${now} → ${amount(100 * inRing.next_share * change.next_rf, " %")}` : now;
+  const now = (100 * partitions) / ring.partitions;
+  return Number.isFinite(inRing?.next_share) ? `${count(now)} → ${amount(100 * inRing.next_share * change.next_rf, " %")}` : amount(now, " %");
 }
 
 function roleText({ role, replaces } = {}) {

@@ -127,6 +127,7 @@ export class RingDrawing {
 
   /// The colour of a node, the same everywhere on the page. It stays when other nodes join or leave.
   colourOf(name) {
+    if (!this.ring?.nodes.includes(name)) return 0;
     if (!this.colours.has(name)) {
       const taken = new Set(this.colours.values());
       const free = [...Array(COLOURS).keys()].find((colour) => !taken.has(colour));

@@ -41,7 +41,7 @@ def test_a_change_is_shown_phase_by_phase(page: Page, script: Script) -> None:
     expect(text).to_have_text("Keys copied: 1,000. Left: about 3,000. About 1 min to go.")
     expect(step).to_contain_text("Copying")
     expect(page.locator("#change-bar")).to_have_js_property("value", 0.25)
-    expect(page.locator("[data-testid=node-card][data-role=joining]")).to_contain_text("0 % → 50 %")
+    expect(page.locator("[data-testid=node-card][data-role=joining]")).to_contain_text("0 → 50 %")
     expect(page.locator(".ring-move[data-node=kv_a]")).to_have_count(1)
     assert before.items() <= colours(page).items()
     assert len(set(colours(page).values())) == 4
