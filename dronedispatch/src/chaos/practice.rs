@@ -12,6 +12,8 @@ const PREFIX: &str = "chaos:practice:";
 const TTL_SEC: f64 = 600.0;
 /// There are as many as upkeep goes through in this time.
 const WORK_SEC: u32 = 20;
+/// Fewest keys. The new node gets half of them, and kvfront skips to the joint phase with fewer than 1,000 to copy.
+const KEYS_MIN: u32 = 3_000;
 /// Most keys, whatever upkeep's pace.
 const KEYS_MAX: u32 = 40_000;
 /// A slow machine writes fewer keys, not longer.
@@ -24,7 +26,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// How many keys to write for this `REPAIR_KEYS_PER_SEC`.
 #[must_use]
 pub fn keys_for(keys_per_sec: u32) -> u32 {
-    keys_per_sec.saturating_mul(WORK_SEC).min(KEYS_MAX)
+    keys_per_sec.saturating_mul(WORK_SEC).clamp(KEYS_MIN, KEYS_MAX)
 }
 
 /// Writes up to `keys` keys, and reports how many there are so far. A second call writes the same keys.
