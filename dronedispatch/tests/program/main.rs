@@ -8,6 +8,7 @@
 mod docs;
 mod lock;
 mod output;
+mod ring;
 mod settings;
 
 use std::io::{Read as _, Write as _};

@@ -1,15 +1,30 @@
 //! Findings about the kvstores and their ring, from the `/cluster` of a kvfront.
 
+use std::time::Duration;
+
 use http_client::Url;
 use kv_api::{NodeRole, RingPhase, RingStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::finding::Finding;
+use crate::gateway::Gateway;
 use crate::ring::progress;
 
 /// The largest clock difference that nodes accept, in milliseconds: the default of `MAX_CLOCK_SKEW_MS`.
 const CLOCK_SKEW_MAX_MS: i64 = 500;
+/// A healthy change waits too, for about a second at the start of each phase.
+const SECOND_LOOK_AFTER: Duration = Duration::from_secs(2);
+
+/// The kvfront's `/cluster`, if it responds.
+pub(super) async fn ask(kvfront: &Gateway) -> Option<Value> {
+    let cluster: Value = kvfront.get("/cluster").await.ok()?;
+    if ring_of(&cluster).is_some_and(|ring| ring.phase != RingPhase::Settled && ring.waiting_for.is_some()) {
+        tokio::time::sleep(SECOND_LOOK_AFTER).await;
+        return Some(kvfront.get("/cluster").await.unwrap_or(cluster));
+    }
+    Some(cluster)
+}
 
 pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     let Some(nodes) = cluster["nodes"].as_array() else {

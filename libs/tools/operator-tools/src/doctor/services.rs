@@ -156,10 +156,7 @@ impl Probes {
         }
         let kvfront = SERVICES.iter().find(|service| service.name == "kvfront");
         let cluster = match kvfront.map(|service| format!("http://{host}:{}", service.port.number(port_base))) {
-            Some(url) => gateway::Gateway::with_credentials(&url, credentials)?
-                .get("/cluster")
-                .await
-                .ok(),
+            Some(url) => nodes::ask(&gateway::Gateway::with_credentials(&url, credentials)?).await,
             None => None,
         };
         Ok(Self {
