@@ -116,11 +116,13 @@ impl Report {
             let next = node
                 .next_share
                 .map_or_else(String::new, |next| format!(" -> {}", percent(next)));
+            // A new node has just passed kvfront's check, but is not reported as up before its first exchange.
+            let is_checked = self.outcome == Some(Outcome::Running) && node.role == NodeRole::Joining;
             json!({
                 "node": node.name,
                 "url": node.url,
                 "role": node.role,
-                "state": if node.up { "up" } else { "DOWN" },
+                "state": if node.up || is_checked { "up" } else { "DOWN" },
                 "records": node.records,
                 "share": percent(node.share) + &next,
             })
