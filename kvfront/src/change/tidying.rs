@@ -6,10 +6,12 @@
 //! - A home that was away lacks keys. Settling writes them to all homes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use register::message::{Held, List};
 use register::{Key, Reply, Request};
+use tokio::time::timeout;
 
 use super::batches::{Batches, Tally};
 use super::driving::Driving;
@@ -25,6 +27,8 @@ use crate::upkeep::maintenance::{self, answered};
 const KEYS_PER_TURN: u32 = 2;
 /// After this many whole passes without a failure, what still differs is the work of clients, and left to the hint flush.
 const CLEAN_PASSES: u32 = 2;
+/// The pause after a pass that could not do everything, unless a node comes or goes.
+const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(2);
 /// Hints listed at a time.
 const PAGE_RECORDS: u32 = 256;
 /// Hand-overs of one record. The first may end with settling the key.
@@ -56,7 +60,11 @@ pub(super) async fn drive(driving: &Driving) {
             .pass((&leaves, &present), &batches, plan, |rows| tidy_keys(front, rows))
             .await;
         match absent.or_else(|| tally.as_ref()?.trouble("tidied")) {
-            Some(why) => driving.wait(why).await,
+            Some(why) => {
+                driving.wait(why).await;
+                // A node may be away for days.
+                let _ = timeout(LOOK_AGAIN_AFTER, present.changed(front)).await;
+            }
             None => clean_passes += u32::from(is_whole && tally.is_some()),
         }
     }

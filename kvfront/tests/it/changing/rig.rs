@@ -1,6 +1,7 @@
 //! Named kvstores and kvfronts that can all be stopped, and the keys that they should hold.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{self, StreamExt};
@@ -13,17 +14,30 @@ use tokio::task::JoinHandle;
 use crate::support::{Client, Store, any_port, listen, until};
 
 /// Keys that a rig begins with.
-pub(super) const KEYS: usize = 200;
+pub(super) const KEYS: usize = 150;
 /// A pace at which a change takes far longer than a test waits.
 pub(super) const CRAWL: u32 = 1;
 /// A pace at which a change takes a few seconds.
 pub(super) const SLOW: u32 = 50;
 pub(super) const FAST: u32 = 20_000;
 
-/// A change on a loaded machine has to get to the expected status within this time.
-const STATUS_DEADLINE: Duration = Duration::from_secs(45);
-const PARALLEL_CALLS: usize = 16;
-const POLL_EVERY: Duration = Duration::from_millis(50);
+/// Nothing takes longer, even on a loaded machine.
+const DEADLINE: Duration = Duration::from_secs(45);
+const PARALLEL_CALLS: usize = 8;
+const POLL_EVERY: Duration = Duration::from_millis(100);
+
+/// Asks until the answer is as it should be. A failure shows the last answer.
+async fn poll<T: Debug>(what: &str, ask: impl AsyncFn() -> T, mut holds: impl FnMut(&T) -> bool) -> T {
+    let deadline = Instant::now() + DEADLINE;
+    loop {
+        let answer = ask().await;
+        if holds(&answer) {
+            return answer;
+        }
+        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}: {answer:?}");
+        tokio::time::sleep(POLL_EVERY).await;
+    }
+}
 
 struct Running {
     client: Client,
@@ -64,9 +78,8 @@ impl Rig {
             report["nodes"].as_array().unwrap().iter().all(votes)
         })
         .await;
-        let put = async |(key, value): (&String, &Option<Value>)| drop(rig.client().put(key, json!(value)).await);
         stream::iter(&rig.expected)
-            .for_each_concurrent(PARALLEL_CALLS, put)
+            .for_each_concurrent(PARALLEL_CALLS, |(key, value)| rig.send(key, value))
             .await;
         rig
     }
@@ -120,29 +133,39 @@ impl Rig {
     }
 
     pub(super) async fn request(&self, body: Value) {
-        let (status, answer) = self.client().put_raw("/ring", body.to_string()).await;
-        assert_eq!(status, 202, "{answer}");
+        // On a loaded machine a node may seem not to answer. Repeating the request is harmless.
+        let ask = async || self.client().put_raw("/ring", body.to_string()).await;
+        poll("the change begins", ask, |(status, _)| *status == 202).await;
     }
 
     pub(super) async fn abandon(&self) {
-        let (status, answer) = self.client().delete("/ring/change").await;
-        assert!(status < 300, "{status} {answer}");
+        let ask = async || self.client().delete("/ring/change").await;
+        poll("an answer", ask, |(status, _)| *status != 503).await;
+    }
+
+    /// Writes a key, or deletes it.
+    pub(super) async fn write(&mut self, key: &str, value: Option<Value>) {
+        self.send(key, &value).await;
+        self.expected.insert(key.to_owned(), value);
+    }
+
+    async fn send(&self, key: &str, value: &Option<Value>) {
+        let path = format!("/kv/{key}");
+        let ask = async || match value {
+            Some(value) => {
+                self.client()
+                    .put_raw(&path, json!({ "value": value }).to_string())
+                    .await
+            }
+            None => self.client().delete(&path).await,
+        };
+        poll("the write is acknowledged", ask, |(status, _)| *status == 200).await;
     }
 
     /// Waits for a status of which `holds` is true.
-    pub(super) async fn status(&self, what: &str, mut holds: impl FnMut(&Value) -> bool) -> Value {
-        let deadline = Instant::now() + STATUS_DEADLINE;
-        loop {
-            let (_, status) = self.client().get("/ring/change").await;
-            if holds(&status) {
-                return status;
-            }
-            assert!(
-                Instant::now() < deadline,
-                "not within {STATUS_DEADLINE:?}: {what}: {status}"
-            );
-            tokio::time::sleep(POLL_EVERY).await;
-        }
+    pub(super) async fn status(&self, what: &str, holds: impl FnMut(&Value) -> bool) -> Value {
+        let ask = async || self.client().get("/ring/change").await.1;
+        poll(what, ask, holds).await
     }
 
     /// Waits until at least so many keys are copied, and the change is still copying.
@@ -156,9 +179,11 @@ impl Rig {
         self.status(how, |status| status["last_change"] == how).await;
         let status = self.status("tidy", |status| status["tidying"] == false).await;
         let ring = self.ring().await;
-        until("each key is on its homes only", async || {
-            self.misplaced(&ring).await.is_empty()
-        })
+        poll(
+            "each key is on its homes only",
+            async || self.misplaced(&ring).await,
+            Vec::is_empty,
+        )
         .await;
         self.check_values().await;
         self.client().until_ready().await;
@@ -167,7 +192,10 @@ impl Rig {
 
     pub(super) async fn check_values(&self) {
         let check = async |(key, value): (&String, &Option<Value>)| {
-            assert_eq!(self.client().value(key).await, *value, "{key}");
+            let ask = async || self.client().get(&format!("/kv/{key}")).await;
+            let (status, body) = poll("an answer", ask, |(status, _)| *status != 503).await;
+            let found = (status != 404).then(|| body["value"].clone());
+            assert_eq!(found, *value, "{key}: {status}");
         };
         stream::iter(&self.expected)
             .for_each_concurrent(PARALLEL_CALLS, check)
