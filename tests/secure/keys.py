@@ -150,13 +150,16 @@ def check_audit(checks, system):
     system.start(["lb"], TRUSTED_PROXIES="127.0.0.1")
     for _ in range(6):
         system.call("lb", "GET /stats", headers={"X-Forwarded-For": "192.0.2.7"})
+    system.call("kvfront", "DELETE /ring/change", system.admin, None, {"X-Request-Id": "audited-ring"})
     read = lambda: json.loads(system.run("dronedispatch audit --json --limit 5000", SECRET_FILE="secret").stdout)  # noqa: E731
-    wait_for(lambda: "192.0.2.7" in (log := str(read())) and log.count("audited-1") == 2, PATIENCE_SEC)
+    wait_for(lambda: "192.0.2.7" in (log := str(read())) and log.count("audited-1") == 2 and "audited-ring" in log, PATIENCE_SEC)
     entries = read()
     events = {entry["event"] for entry in entries}
     checks.check("the audit log has each kind of event", events == {"key_created", "key_rotated", "key_revoked", "login", "change", "refused", "backup"}, events)
     got = [(entry["who"], entry["from"], entry["what"], entry["status"]) for entry in entries if entry["request_id"] == "audited-1"]
     checks.check("an entry says who, what, and the true address", got == [("night shift", "127.0.0.1", "DELETE /deliveries/audited", 404)] * 2, got)
+    got = [(entry["event"], entry["what"], entry["status"]) for entry in entries if entry["request_id"] == "audited-ring"]
+    checks.check("a request to change the ring is audited", got == [("change", "DELETE /ring/change", 409)], got)
     got = [entry for entry in entries if entry["from"] == "192.0.2.7"]
     checks.check("six refusals at two gateways make one entry", len(got) == 1, got)
     checks.check("it has no addresses of customers", "41.89" not in str(entries))

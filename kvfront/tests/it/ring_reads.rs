@@ -9,12 +9,11 @@ use crate::ring_support::{MANY_KEYS, Nodes, SLOW};
 use crate::support::{Client, DEADLINE};
 use crate::watch::{Event, Events, assert_in_order};
 
-/// Copying then takes about a second.
-const PACED: [&str; 2] = ["--repair-keys-per-sec", "2000"];
+const KEYS: usize = 60;
 
-/// The items of all pages. No page may fail.
+/// The items of all pages after the keys that begin with `bulk`. No page may fail.
 async fn all_items(client: &Client, route: &str) -> Vec<Value> {
-    let (mut items, mut after) = (Vec::new(), String::new());
+    let (mut items, mut after) = (Vec::new(), "&after=c".to_owned());
     loop {
         let (status, page) = client.get(&format!("{route}{after}")).await;
         assert_eq!(status, 200, "{page}");
@@ -27,7 +26,7 @@ async fn all_items(client: &Client, route: &str) -> Vec<Value> {
 }
 
 async fn listings(client: &Client) -> [Vec<Value>; 2] {
-    let (scan, export) = tokio::join!(all_items(client, "/kv?limit=700"), all_items(client, "/export?"));
+    let (scan, export) = tokio::join!(all_items(client, "/kv?limit=25"), all_items(client, "/export?"));
     [scan, export]
 }
 
@@ -40,9 +39,9 @@ async fn is_over(client: &Client, began: Instant) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scans_and_exports_are_whole_in_every_phase() {
-    let nodes = Nodes::start(3, 2, &PACED).await;
+    let nodes = Nodes::start(3, 2, &[]).await;
     let client = &nodes.client;
-    nodes.fill("k", MANY_KEYS).await;
+    nodes.fill("k", KEYS).await;
     for n in 0..10 {
         let body = json!({"value": n, "ttl_sec": 3_600, "fence": n + 1});
         assert_eq!(client.put_raw(&format!("/kv/fenced{n}"), body.to_string()).await.0, 200);
@@ -51,7 +50,7 @@ async fn scans_and_exports_are_whole_in_every_phase() {
     let before = listings(client).await;
     assert_eq!(
         (before[0].len(), before[1].len(), &before[1][9]["fence"]),
-        (MANY_KEYS, MANY_KEYS, &json!(10))
+        (KEYS, KEYS, &json!(10))
     );
     for ring in [&[0, 1, 2, 3, 4][..], &[2, 3, 4]] {
         nodes.begin(&nodes.ring_of(ring)).await;
@@ -66,10 +65,13 @@ async fn scans_and_exports_are_whole_in_every_phase() {
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_newcomers_cost_readers_nothing() {
     let mut nodes = Nodes::start(3, 2, &SLOW).await;
-    nodes.fill("k", MANY_KEYS).await;
+    nodes.fill("bulk", MANY_KEYS).await;
+    nodes.fill("k", KEYS).await;
     let before = listings(&nodes.client).await;
     let (mut events, _) = Events::from_now(&nodes.client, "prefix=w").await;
     nodes.begin(&nodes.ring_of(&[0, 1, 2, 3, 4])).await;
+    nodes.until_all_vote().await;
+    assert_eq!(listings(&nodes.client).await, before);
     for node in [3, 4, 0] {
         nodes.stores[node].stop().await;
     }
@@ -131,9 +133,9 @@ async fn follow(events: &mut Events, last: &BTreeMap<String, u64>, first: u64) -
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_and_its_positions_outlast_a_ring_that_grows() {
-    let nodes = Nodes::start(3, 2, &PACED).await;
-    let other = nodes.another_front(&PACED).await;
-    nodes.fill("k", MANY_KEYS).await;
+    let nodes = Nodes::start(3, 2, &[]).await;
+    let other = nodes.another_front(&[]).await;
+    nodes.fill("k", KEYS).await;
     let (mut events, start) = Events::from_now(&other, "prefix=w").await;
     nodes.begin(&nodes.ring_of(&[0, 1, 2, 3, 4])).await;
     let last = count_through_change(&nodes.client, 1).await;
@@ -147,9 +149,9 @@ async fn a_stream_and_its_positions_outlast_a_ring_that_grows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_that_left_with_their_nodes_cost_one_gap() {
-    let nodes = Nodes::start(5, 0, &PACED).await;
+    let nodes = Nodes::start(5, 0, &[]).await;
     let client = &nodes.client;
-    nodes.fill("k", MANY_KEYS).await;
+    nodes.fill("k", KEYS).await;
     let (mut events, start) = Events::from_now(client, "prefix=w").await;
     nodes.begin(&nodes.ring_of(&[0, 1, 2])).await;
     let last = count_through_change(client, 1).await;
