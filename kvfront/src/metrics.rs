@@ -255,7 +255,7 @@ impl FrontMetrics {
             watch_events: metrics.register("watch_events", "Events given to watchers", Family::default()),
             watch_gaps: metrics.register(
                 "watch_gaps",
-                "Gaps told to watchers: the nodes no longer had the changes, or too many were undecided",
+                "Gaps told to watchers: the nodes no longer had the changes, too many were undecided, or nodes left the ring",
                 Family::default(),
             ),
             watch_waits: metrics.register(

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use kv_api::{ChangeEnd, RingBody, RingNode, RingStatus};
+use kv_http::NoBody;
 use register::ring::{Obstacle, Stage};
-use service::http::{ApiError, Json, detached};
+use service::http::{ApiError, Json, Warnings, detached};
 
 use super::errors::{RETRY_AFTER_SEC, not_started};
 use super::state::Api;
@@ -31,8 +32,17 @@ pub(super) async fn begin(
     run(api, async move |fronts| request::begin(&fronts, &body).await).await
 }
 
-pub(super) async fn abandon(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Result<Accepted, ApiError> {
+pub(super) async fn abandon(
+    State(api): State<Api>,
+    uri: Uri,
+    headers: HeaderMap,
+    warnings: Warnings,
+    _: NoBody,
+) -> Result<Accepted, ApiError> {
     reject_options(&uri, &headers)?;
+    if let Some(field) = warnings.unknown_paths().first() {
+        return Err(ApiError::invalid(format!("{field}: this route takes no fields")).with_field(field));
+    }
     run(api, async |fronts| request::abandon(&fronts).await).await
 }
 

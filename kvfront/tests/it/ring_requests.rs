@@ -65,6 +65,9 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
     }
     let dry_run = nodes.client.put_raw("/ring?dry_run=1", r#"{"rf":3}"#).await;
     assert_rejected(&dry_run, 422, "dry_run");
+    let conditional = nodes.client.http.delete(format!("{}/ring/change", nodes.client.base));
+    let conditional = nodes.client.send(conditional.body(r#"{"if_number":1}"#)).await;
+    assert_rejected(&conditional, 422, "if_number");
     assert_rejected(&nodes.client.delete("/ring/change").await, 409, "no change");
 
     nodes.stores[2].stop().await;
@@ -81,12 +84,18 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_of_a_dead_members_disk_is_no_newcomer_and_keeps_its_records() {
+async fn a_node_with_records_or_with_a_dead_members_disk_is_no_newcomer_and_keeps_them() {
     let mut nodes = Nodes::start(3, 1, &[]).await;
     nodes.fill("k", 20).await;
     nodes.stores[0].stop().await;
     nodes.stores[3].stop().await;
     let copies = nodes.stores[0].copies().await;
+    nodes.stores[3].give(copies.clone()).await;
+    nodes.stores[3].start_again().await;
+    let answer = put_ring(&nodes.client, &nodes.ring_of(&[1, 2, 3])).await;
+    assert_rejected(&answer, 409, "is not empty");
+
+    nodes.stores[3].stop().await;
     nodes.stores[3].lose_disk();
     let mut disk = nodes.stores[0].disk();
     for (file, _) in &mut disk {
