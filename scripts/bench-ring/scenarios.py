@@ -14,6 +14,8 @@ from load import Load, batches, key_name, scan
 
 FAULT_SEC = 30
 DELETED_KEYS = 10_000
+# The requests that a kvstore's writer has decided since its start, those that changed nothing included.
+WRITES = "kvstore_commit_batch_requests_sum"
 
 
 @dataclass
@@ -121,10 +123,9 @@ async def crash(run: Run) -> None:
     """kill -9 of everything half-way; the change goes on"""
     await crash_half_way(run)
     await run.completes("after the restart")
-    copied = 0
-    for front in run.cluster.fronts:
-        copied += await counter(front.client.port, "kvfront_ring_keys_copied_total")
-    run.say(f"{copied} keys were copied after the restart")
+    written = [await counter(run.cluster.stores[name].client.port, WRITES) for name in "de"]
+    held = [node["records"] for node in (await run.cluster.status())["nodes"] if node["name"] in "de"]
+    run.say(f"the newcomers hold {sum(held)} records; since the restart they got {sum(written)} writes, the load's too")
     await run.verify()
 
 
@@ -133,7 +134,9 @@ async def counter(port: int, name: str) -> int:
     writer.write(b"GET /metrics HTTP/1.1\r\nhost: 127.0.0.1\r\nconnection: close\r\n\r\n")
     lines = (await reader.read()).decode().splitlines()
     writer.close()
-    return int(next(line for line in lines if line.startswith(f"{name} ")).split()[1])
+    values = [line.split()[1] for line in lines if line.startswith(f"{name} ")]
+    require(len(values) == 1, f"the metric {name}")
+    return int(float(values[0]))
 
 
 async def crash_abandon(run: Run) -> None:
