@@ -16,8 +16,10 @@ const BATCH_SPAN: Duration = Duration::from_millis(10);
 const BATCH_MAX_KEYS: usize = 64;
 /// Bytes of values that a batch aims at. Sizes are not listed, so they are judged by the batch before.
 const BATCH_BYTES: usize = 256 * 1024;
-/// Batches under way at a time.
-const PARALLEL_BATCHES: usize = 4;
+/// The keys under way, or waiting for their turn, are at most those of this much time. So slow disks do not lower the rate.
+const WINDOW_SPAN: Duration = Duration::from_millis(250);
+/// And at most this many full batches, in keys and in bytes.
+const WINDOW_BATCHES: usize = 4;
 
 /// What came of some keys.
 #[derive(Debug, Clone, Default)]
@@ -66,6 +68,8 @@ pub(super) struct Batches {
     beat: Heartbeat,
     /// Keys for each turn of the pace.
     keys_per_turn: u32,
+    /// Keys that may be under way. It begins at one and doubles, as nothing is known of the values at first.
+    window: AtomicUsize,
     /// Keys of the next batch.
     size: AtomicUsize,
 }
@@ -76,6 +80,7 @@ impl Batches {
             pace,
             beat,
             keys_per_turn,
+            window: AtomicUsize::new(1),
             size: AtomicUsize::new(1),
         }
     }
@@ -89,8 +94,9 @@ impl Batches {
     ) -> Option<Tally> {
         let (mut items, mut running, mut total) = (items.into_iter(), FuturesUnordered::new(), Tally::default());
         loop {
-            while running.len() < PARALLEL_BATCHES && items.len() > 0 {
-                let batch: Vec<T> = items.by_ref().take(self.size.load(Ordering::Relaxed)).collect();
+            let (window, size) = (self.window.load(Ordering::Relaxed), self.size.load(Ordering::Relaxed));
+            while running.len() * size < window && items.len() > 0 {
+                let batch: Vec<T> = items.by_ref().take(size).collect();
                 let keys = u32::try_from(batch.len()).unwrap_or(u32::MAX);
                 let turn = self.pace.share(keys, self.keys_per_turn, &self.beat);
                 let batch = work(batch);
@@ -111,13 +117,12 @@ impl Batches {
     }
 
     fn resize(&self, largest_bytes: usize) {
-        let by_time = self
-            .pace
-            .turns_in(BATCH_SPAN)
-            .saturating_mul(self.keys_per_turn as usize);
-        let by_bytes = BATCH_BYTES / largest_bytes.max(1);
-        let doubled = 2 * self.size.load(Ordering::Relaxed);
-        let size = doubled.min(by_time).min(by_bytes).clamp(1, BATCH_MAX_KEYS);
+        let keys_in = |span| self.pace.turns_in(span).saturating_mul(self.keys_per_turn as usize);
+        let full_batch = (BATCH_BYTES / largest_bytes.max(1)).clamp(1, BATCH_MAX_KEYS);
+        let doubled = 2 * self.window.load(Ordering::Relaxed);
+        let window = doubled.min(keys_in(WINDOW_SPAN)).clamp(1, WINDOW_BATCHES * full_batch);
+        self.window.store(window, Ordering::Relaxed);
+        let size = keys_in(BATCH_SPAN).min(window / WINDOW_BATCHES).clamp(1, full_batch);
         self.size.store(size, Ordering::Relaxed);
     }
 }
@@ -155,5 +160,21 @@ mod tests {
             assert_eq!(sizes.iter().max(), Some(&largest));
             assert!((950..=1_050).contains(&took.as_millis()), "{took:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_nodes_do_not_lower_a_low_rate() {
+        let beat = Tasks::new(Shutdown::new()).check("change", Duration::from_secs(60));
+        let (batches, started) = (Batches::new(Arc::new(Pace::new(200)), beat, 1), Instant::now());
+        let work = async |_: Vec<u32>| {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            Tally::default()
+        };
+        batches.run((0..2_000).collect(), work, || false).await.unwrap();
+        assert!(
+            (10..=11).contains(&started.elapsed().as_secs()),
+            "{:?}",
+            started.elapsed()
+        );
     }
 }
