@@ -70,7 +70,7 @@ export class NodeCards {
     const word = el("span", { class: "state-word" });
     const ids = Object.keys(FACTS[this.cluster.engine]);
     const facts = Object.fromEntries(ids.map((id) => [id, el("dd", { "data-fact": id })]));
-    const error = el("p", { class: "node-error" });
+    const error = el("p", { class: "node-error", lang: "en" });
     const role = el("p", { class: "node-role" });
     const colour = this.cluster.ring ? dot(0) : null;
     const root = el("article", { class: "node-card", "data-testid": "node-card", "data-node": node.name },
