@@ -132,7 +132,7 @@ async fn line(client: &http_client::Client, stats_url: &str, ring: Option<&RingC
 fn describe_change(ring: &RingStatus) -> Option<String> {
     let mut part = format!("ring: {}", ring.phase.as_str());
     if let (RingPhase::Copying, Some(left)) = (ring.phase, ring.keys_left) {
-        let _ = write!(part, ", {left} keys left");
+        let _ = write!(part, ", keys left: {left}");
     }
     if ring.waiting_for.is_some() {
         part += ", waiting";
@@ -204,7 +204,7 @@ mod tests {
             describe_change(&serde_json::from_value(ring).unwrap())
         };
         assert_eq!(part("settled", None), None);
-        assert_eq!(part("copying", None).unwrap(), "ring: copying, 70 keys left");
+        assert_eq!(part("copying", None).unwrap(), "ring: copying, keys left: 70");
         assert_eq!(part("joint", Some("a node")).unwrap(), "ring: joint, waiting");
     }
 

@@ -120,6 +120,10 @@ pub struct Config {
     #[arg(skip)]
     pub later_nodes: Vec<(String, String)>,
 
+    /// Whether such a program has set `BACKENDS`. The log then does not advise changing it.
+    #[arg(skip)]
+    pub has_own_nodes: bool,
+
     /// How to get into etcd.
     #[command(flatten)]
     pub etcd: EtcdArgs,

@@ -35,6 +35,9 @@ pub(crate) async fn find(
         ring => {
             let newest = NewestRing::first(ring?);
             newest.add_overrides(&config.later_nodes()?);
+            if config.has_own_nodes {
+                newest.give_no_advice();
+            }
             return Ok(newest);
         }
     };

@@ -135,6 +135,7 @@ def test_the_fourth_node_survives_restarts_on_other_ports(tmp_path: Path) -> Non
     with running(tmp_path, "grown") as system:
         system.until_serving([*THREE, FOURTH])
         assert all(node["url"] in system.log.read_text() for node in system.ring()["nodes"])
+        assert "set BACKENDS" not in system.log.read_text()
         assert [call(f"{system.kv}/kv/chaos:practice:{number}")["value"] for number in range(50)] == list(range(50))
 
 

@@ -102,6 +102,7 @@ fn front_settings(args: &UpArgs, listeners: &KvListeners) -> anyhow::Result<kvfr
         .etcd()
         .unwrap_or(backends.collect::<Result<Vec<_>, _>>()?.join(","));
     let mut config: kvfront::Config = settings("kvfront", [("--backends", backends.into())])?;
+    config.has_own_nodes = true;
     // Not in BACKENDS, which is the ring until its first change: the node may have started without joining.
     if let Some(listener) = &listeners.fourth {
         config.later_nodes.push((FOURTH_KVSTORE.to_owned(), url(listener)?));

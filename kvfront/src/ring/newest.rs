@@ -27,6 +27,8 @@ struct Settings {
     overrides: Overrides,
     /// The last ring that the log has compared the settings with.
     compared: Option<Layout>,
+    /// Whether the log says so when they differ.
+    gives_advice: bool,
 }
 
 impl NewestRing {
@@ -99,6 +101,11 @@ impl NewestRing {
         self.lock().overrides.add(backends);
     }
 
+    /// For settings that no user can change: the log does not say which values they should have.
+    pub(crate) fn give_no_advice(&self) {
+        self.lock().gives_advice = false;
+    }
+
     /// From now on this node is reached at the document's URL, whatever `BACKENDS` says.
     pub(crate) fn drop_override(&self, name: &str) {
         let mut settings = self.lock();
@@ -130,6 +137,7 @@ impl Settings {
             rf,
             overrides: Overrides::new(backends),
             compared: None,
+            gives_advice: true,
         }
     }
 
@@ -138,7 +146,7 @@ impl Settings {
         let ring = Ring::of(document, &overrides)?;
         let (number, phase, nodes) = (ring.document().number, ring.stage(), ring.backends().len());
         tracing::info!(number, ?phase, nodes, "following a ring document");
-        if phase == Stage::Settled {
+        if phase == Stage::Settled && self.gives_advice {
             self.compare_with(&ring);
         }
         Ok(ring)
