@@ -114,7 +114,9 @@ class Load:
             is_hot = self.random.random() < HOT_SHARE
             key = self.random.randrange(HOT_KEYS if is_hot else self.keys)
             is_put = self.random.random() < PUTS_PER_SEC / rate
-            task = asyncio.create_task(self.call(self.random.choice(self.fronts), key, is_put))
+            # Puts of one key that meet from two kvfronts may have an unknown outcome, in any ring.
+            front = self.fronts[key % len(self.fronts)] if is_put and is_hot else self.random.choice(self.fronts)
+            task = asyncio.create_task(self.call(front, key, is_put))
             self.calls.add(task)
             task.add_done_callback(self.forget)
 

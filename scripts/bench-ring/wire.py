@@ -3,11 +3,14 @@
 import asyncio
 import contextlib
 import json
+import time
 from dataclasses import dataclass
 from typing import Any
 
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 HOST = "127.0.0.1"
+# Servers close idle connections, and a request that crosses the close would count as failed.
+IDLE_SEC = 2
 
 
 @dataclass
@@ -23,7 +26,7 @@ class Client:
 
     def __init__(self, port: int) -> None:
         self.port = port
-        self.idle: list[Connection] = []
+        self.idle: list[tuple[Connection, float]] = []
 
     async def call(self, method: str, path: str, body: object = None, timeout_sec: float = 10) -> Response:
         payload = b"" if body is None else json.dumps(body).encode()
@@ -39,7 +42,7 @@ class Client:
             if connection:
                 connection[1].close()
             return Response(0, repr(error))
-        self.idle.append(connection)
+        self.idle.append((connection, time.monotonic()))
         return response
 
     async def expect(self, method: str, path: str, body: object = None) -> Any:
@@ -51,8 +54,8 @@ class Client:
 
     async def connect(self) -> Connection:
         while self.idle:
-            reader, writer = self.idle.pop()
-            if not reader.at_eof() and not writer.is_closing():
+            (reader, writer), since = self.idle.pop()
+            if time.monotonic() - since < IDLE_SEC and not reader.at_eof() and not writer.is_closing():
                 return reader, writer
             writer.close()
         return await asyncio.open_connection(HOST, self.port)
