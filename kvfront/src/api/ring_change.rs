@@ -121,6 +121,7 @@ pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
             role: role(ring, node),
             replaces: replaced.map(|holder| holder.name.to_string()),
             up: !front.transport.is_suspected(node),
+            standing: front.transport.status(node).0.standing.map(Into::into),
             records: front.transport.ring_report(node).map(|report| report.reply.records),
             share: share(&homes, node),
             next_share: next_homes.as_deref().map(|homes| share(homes, node)),

@@ -103,7 +103,13 @@ fn obstacle(driving: &Driving, present: &Present, absences: &Absences) -> Option
     let detour = driving.pace.time_for(records.max().unwrap_or(0));
     let is_awaited = |node| absences.is_awaited(node, role(ring, node), detour);
     if nodes.clone().any(is_awaited) {
-        return Some(front.describe_nodes(is_awaited));
+        let awaited = front.describe_nodes(is_awaited);
+        let is_foreign = |node| role(ring, node) == NodeRole::Joining && front.transport.has_rejected(node);
+        return Some(if nodes.clone().any(is_foreign) {
+            format!("{awaited}; this new node cannot join, so abandon the change")
+        } else {
+            awaited
+        });
     }
     if !present.has_future_quorums(ring) {
         return Some(format!(

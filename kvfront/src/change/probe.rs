@@ -99,7 +99,7 @@ impl Members {
 
     /// A member at its new URL. It is told the document only once it is known to be that member.
     async fn ask_moved(&self, front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
-        let mut reply = ask(front, node, None).await?;
+        let mut reply = ask_first(front, node).await?;
         if self.incarnation_of(&node.name) != Some(reply.status.incarnation) {
             return Err(unfit(node, NodeProblem::OtherNode));
         }
@@ -115,7 +115,7 @@ impl Members {
     /// A node that once was in this cluster may have missed that it left. It is told now, under the name that it had.
     async fn ask_newcomer(&self, front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
         let document = front.ring.document();
-        let reply = ask(front, node, None).await?;
+        let reply = ask_first(front, node).await?;
         let incarnation = reply.status.incarnation;
         let is_it = |member: &&Member| self.incarnation_of(&member.name) == Some(incarnation);
         if let Some(member) = document.ring.nodes.iter().find(is_it) {
@@ -156,16 +156,30 @@ fn is_under(document: &Document, reply: &RingReply) -> bool {
     is_ours && reply.rejected.is_none()
 }
 
+/// The first call to a new URL. An open node accepts any key, and would then serve its part of a closed cluster's data to anyone.
+async fn ask_first(front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
+    let reply = ask(front, node, None).await?;
+    match front.transport.lacks_protection(node).await {
+        Ok(false) => Ok(reply),
+        Ok(true) => Err(unfit(node, NodeProblem::Open)),
+        Err(error) => Err(unfit(node, problem(front, error))),
+    }
+}
+
 /// With `tell_as`, the node is told this front's document under that name.
 async fn ask(front: &Front, node: &Backend, tell_as: Option<&str>) -> Result<RingReply, Rejection> {
     let adoption = tell_as.and_then(|name| front.ring.adoption_for(name));
-    let problem = |error| match error {
-        RingCallError::Unsupported => NodeProblem::OlderRelease,
-        RingCallError::Refused(reason) => NodeProblem::Refuses(reason),
-        RingCallError::Failed(reason) => NodeProblem::Silent(reason),
-    };
     let reply = front.transport.probe(node, adoption).await;
-    reply.map_err(|error| unfit(node, problem(error)))
+    reply.map_err(|error| unfit(node, problem(front, error)))
+}
+
+fn problem(front: &Front, error: RingCallError) -> NodeProblem {
+    match error {
+        RingCallError::Unsupported => NodeProblem::NoKvstore,
+        RingCallError::Refused(reason) => NodeProblem::Refuses(reason),
+        RingCallError::Failed(reason) if front.transport.uses_tls() => NodeProblem::SilentOverTls(reason),
+        RingCallError::Failed(reason) => NodeProblem::Silent(reason),
+    }
 }
 
 fn unfit(node: &Backend, problem: NodeProblem) -> Rejection {

@@ -39,11 +39,24 @@ pub(crate) enum Rejection {
 /// What is wrong with a node. Anything may answer at a given URL, so no text here quotes its response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NodeProblem {
-    #[error("does not answer ({0}); expected a running kvstore")]
+    #[error("does not answer ({0}); expected a running kvstore, without TLS like this kvfront")]
     Silent(String),
+    #[error(
+        "does not answer over TLS ({0}); expected a running kvstore with TLS_CERT, TLS_KEY and TLS_CA, whose certificate is from this \
+         cluster's authority and names its host"
+    )]
+    SilentOverTls(String),
+    #[error(
+        "accepts requests without a key, and would serve its data to anyone; expected a kvstore with SECURE=1 and this cluster's secret"
+    )]
+    Open,
+    #[error(
+        "is no kvstore of this release; expected the URL of a kvstore, not of a kvfront or another server. If it is an older kvstore, upgrade all nodes first"
+    )]
+    NoKvstore,
     #[error("cannot be used: {0}; expected a kvstore with this cluster's secret, certificates and time")]
     Refuses(String),
-    #[error("is no kvstore, or one of a release without ring changes; upgrade all nodes first")]
+    #[error("runs a release without ring changes; upgrade all nodes first")]
     OlderRelease,
     #[error("is not empty: it has {0} record(s); expected a kvstore with an empty data folder")]
     NotEmpty(u64),

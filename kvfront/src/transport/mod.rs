@@ -8,6 +8,7 @@
 //! when many are waiting. Changes have one lane only, so that they arrive in the order in which they were queued, as long as each envelope
 //! is answered: blind writes of one key that overtook each other would cost more than a second envelope gains.
 //!
+//! - `vetting`: checks of a new node.
 //! - `node`: what waits for a node and how it is posted; `lane`: envelopes; `calls`: everything else but `changes`, a node's feed.
 //! - `queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
 //! - `pool`: the tasks of each node. `ring_call`: ring documents. `refusal`: what a node says when it does nothing.
@@ -24,6 +25,7 @@ mod refusal;
 mod ring_call;
 #[cfg(test)]
 pub(crate) mod tests;
+mod vetting;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::ring_support::{MANY_KEYS, Nodes, SLOW, put_ring};
-use crate::support::{Answer, Client, Cluster, any_port, listen, until};
+use crate::support::{Answer, Client, Cluster, Store, any_port, listen, until};
 
 #[track_caller]
 fn assert_rejected((status, body): &Answer, expected: u16, words: &str) {
@@ -55,7 +55,7 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
         (with(&alias(0)), 409, "kv0 and new are the same node"),
         (twice, 409, "a and b are the same node"),
         (moved, 409, "is not the node that has this name"),
-        (with(&stranger(StatusCode::NOT_FOUND).await), 409, "upgrade all nodes"),
+        (with(&stranger(StatusCode::NOT_FOUND).await), 409, "not of a kvfront"),
         (with(&stranger(StatusCode::OK).await), 409, "not that of a kvstore"),
         (with(&stranger(StatusCode::CONFLICT).await), 409, "answered 409"),
     ] {
@@ -111,6 +111,54 @@ async fn a_node_with_records_or_with_a_dead_members_disk_is_no_newcomer_and_keep
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_closed_cluster_takes_only_a_closed_newcomer() {
+    const SECRET: &str = "5f0c9a7e1b3d48c2a6e4f8091d7b3c5a9e2f4068b1d3a5c7";
+    const CLOSED: [&str; 3] = ["--secure", "--secret", SECRET];
+    let close = async |store: &mut Store| {
+        store.stop().await;
+        store.flags = CLOSED.to_vec();
+        store.start_again().await;
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let (mut member, mut new) = (Store::start(dir.path(), "a").await, Store::start(dir.path(), "b").await);
+    close(&mut member).await;
+    let flags = [&CLOSED[..], &["--rf", "1"]].concat();
+    let client = Client::on(&format!("a={}", member.url()), &flags).await;
+    client.until_ready().await;
+    let key = access::Secret::new(SECRET).key("admin", service::auth::DEFAULT_TENANT);
+    let body = json!({"nodes": ["a", format!("b={}", new.url())]}).to_string();
+    let add = async || {
+        let request = client.http.put(format!("{}/ring", client.base));
+        client.send(request.bearer_auth(&key).body(body.clone())).await
+    };
+    assert_rejected(&add().await, 409, "SECURE=1");
+    close(&mut new).await;
+    let answer = add().await;
+    assert_eq!(answer.0, 202, "{answer:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_waits_for_a_node_of_another_cluster_advises_abandoning() {
+    let mut nodes = Nodes::start(3, 2, &SLOW).await;
+    let other_cluster = Client::on(&nodes.url(4), &["--rf", "1"]).await;
+    other_cluster.until_ready().await;
+    nodes.stores[4].stop().await;
+    nodes.fill("k", MANY_KEYS).await;
+    nodes.begin(&nodes.ring_of(&[0, 1, 2, 3])).await;
+    nodes.stores[3].stop().await;
+    nodes.stores[3].lose_disk();
+    let mut disk = nodes.stores[4].disk();
+    for (file, _) in &mut disk {
+        let name = file.file_name().unwrap().to_str().unwrap().replace("kv4", "kv3");
+        file.set_file_name(name);
+    }
+    nodes.stores[3].put_back(&disk);
+    nodes.stores[3].start_again().await;
+    let advises = |status: &Value| status["waiting_for"].to_string().contains("abandon the change");
+    nodes.until_status("the advice", advises).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn etcd_has_no_ring_to_change() {
     let Some(cluster) = Cluster::on_etcd(&[]).await else {
         return;
@@ -131,6 +179,7 @@ async fn a_change_is_shown_repeated_and_abandoned_on_any_kvfront_and_its_newcome
     assert_eq!((&status["number"], &status["phase"]), (&json!(2), &json!("copying")));
     let shown = &status["nodes"];
     assert_eq!(column(shown, "role"), json!(["member", "member", "leaving", "joining"]));
+    assert_eq!(shown[0]["standing"], "voting");
     assert_eq!(column(shown, "replaces"), json!([null, null, null, "kv2"]));
     assert_eq!(
         (&shown[3]["next_share"], &shown[3]["share"]),

@@ -86,6 +86,8 @@ pub(crate) fn any_port() -> SocketAddr {
 pub(crate) struct Store {
     pub(crate) addr: SocketAddr,
     file: PathBuf,
+    /// Further flags for its next start.
+    pub(crate) flags: Vec<&'static str>,
     running: Option<(Shutdown, JoinHandle<anyhow::Result<()>>)>,
 }
 
@@ -95,6 +97,7 @@ impl Store {
         let mut store = Self {
             addr: listener.local_addr().unwrap(),
             file: dir.join(format!("{name}.db")),
+            flags: Vec::new(),
             running: None,
         };
         store.serve(listener);
@@ -103,7 +106,10 @@ impl Store {
 
     fn serve(&mut self, listener: TcpListener) {
         let file = self.file.to_str().unwrap();
-        let config: kvstore::Config = service::settings::try_parse_from(["kvstore", "--db-file", file]).unwrap();
+        let args = ["kvstore", "--db-file", file]
+            .into_iter()
+            .chain(self.flags.iter().copied());
+        let config: kvstore::Config = service::settings::try_parse_from(args).unwrap();
         let shutdown = Shutdown::new();
         self.running = Some((shutdown.clone(), tokio::spawn(kvstore::run(config, listener, shutdown))));
     }

@@ -24,8 +24,8 @@ pub use lock::{AcquireQuery, LockAnswer, OkAnswer, ReleaseQuery, RenewQuery};
 pub use received::{CasRequest, DeleteQuery, IgnoredField, Operation, ReceivedBatch, ReceivedOp};
 pub use request::{ParseRequestNameError, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
 pub use ring::{
-    ChangeEnd, MAX_RING_NODES, NodeDescription, NodeEntry, NodeRole, PhaseSeen, RingBody, RingNode, RingPhase,
-    RingStatus,
+    ChangeEnd, MAX_RING_NODES, NodeDescription, NodeEntry, NodeRole, NodeStanding, PhaseSeen, RingBody, RingNode,
+    RingPhase, RingStatus,
 };
 pub use rules::*;
 pub use token::Token;

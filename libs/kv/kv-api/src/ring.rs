@@ -138,6 +138,9 @@ pub struct RingNode {
     pub replaces: Option<String>,
     /// Whether it responds.
     pub up: bool,
+    /// Whether it votes, as it last said; null if it has not told.
+    #[serde(default)]
+    pub standing: Option<NodeStanding>,
     /// Records on its disk, with deleted keys and locks; null if it has not told.
     pub records: Option<u64>,
     /// The part of all copies that the settled ring gives it, from 0 to 1. The shares of all nodes add up to 1.
@@ -171,6 +174,21 @@ pub enum NodeRole {
     Leaving,
 }
 
+/// Whether a node counts towards quorums.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub enum NodeStanding {
+    /// It counts for all keys.
+    Voting,
+    /// It lost its disk, and is being refilled.
+    Filling,
+    /// It has restarted, and is not admitted yet.
+    Returned,
+    /// Its database is new, and it is not admitted yet.
+    Blank,
+}
+
 /// How a change ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -202,6 +220,30 @@ impl NodeRole {
             Self::Member => "member",
             Self::Joining => "joining",
             Self::Leaving => "leaving",
+        }
+    }
+}
+
+impl NodeStanding {
+    /// As in JSON.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Voting => "voting",
+            Self::Filling => "filling",
+            Self::Returned => "returned",
+            Self::Blank => "blank",
+        }
+    }
+}
+
+impl From<register::Standing> for NodeStanding {
+    fn from(standing: register::Standing) -> Self {
+        match standing {
+            register::Standing::Voting => Self::Voting,
+            register::Standing::Filling { .. } => Self::Filling,
+            register::Standing::Returned => Self::Returned,
+            register::Standing::Blank => Self::Blank,
         }
     }
 }

@@ -336,6 +336,9 @@ fn called(method: &Method, path: &str) -> Span {
 
 fn check_base(text: &str) -> Result<String, KvError> {
     let bad = |why: &str| KvError::invalid(format!("KV URL {text:?}: {why}; http://host:port is expected"));
+    if !text.is_empty() && !text.contains(":/") && Url::parse(text).ok().is_none_or(|url| !url.has_host()) {
+        return Err(bad("its scheme is missing"));
+    }
     let url = Url::parse(text).map_err(|error| bad(&error.to_string()))?;
     if !matches!(url.scheme(), "http" | "https") {
         return Err(bad("its scheme is not http or https"));

@@ -86,6 +86,22 @@ impl Edit {
         Ok(edit)
     }
 
+    /// Whether `ring` shows the change that this edit would have begun.
+    pub(super) fn is_under_way(&self, ring: &RingStatus) -> bool {
+        let mut settled = RingStatus {
+            number: 0,
+            phase: RingPhase::Settled,
+            ..ring.clone()
+        };
+        settled.nodes.retain(|node| node.role != NodeRole::Joining);
+        let is_joining = |new: &NewNode| {
+            let mut nodes = ring.nodes.iter();
+            nodes.any(|node| new.is(node) && address(&new.url) == address(&node.url) && new.replaces == node.replaces)
+        };
+        let is_same = |wanted: Wanted| wanted.is_goal_of(ring) && wanted.added.iter().all(is_joining);
+        ring.phase != RingPhase::Settled && self.applied_to(&settled).is_ok_and(is_same)
+    }
+
     /// The ring that this edit makes of `ring`.
     pub(super) fn applied_to(&self, ring: &RingStatus) -> Result<Wanted, Failure> {
         if ring.phase != RingPhase::Settled {
@@ -143,6 +159,9 @@ fn find<'a>(ring: &'a RingStatus, word: &str) -> Result<&'a RingNode, Failure> {
 fn check_is_new(ring: &RingStatus, new: &NewNode) -> Result<(), Failure> {
     let is_same = |node: &&RingNode| new.is(node) || address(&new.url) == address(&node.url);
     match ring.nodes.iter().find(is_same) {
+        Some(RingNode { name, url, .. }) if address(&new.url) != address(url) => Err(Failure::Rejected(format!(
+            "{name} at {url} is already in the ring; give the new node a new name, also if it replaces {name}"
+        ))),
         Some(RingNode { name, url, .. }) => Err(Failure::Rejected(format!(
             "{name} at {url} is already in the ring; a new name and a new URL are expected. A node that returns with an empty \
              disk is refilled without a change of the ring"
@@ -156,11 +175,15 @@ fn check_is_new(ring: &RingStatus, new: &NewNode) -> Result<(), Failure> {
 pub(super) struct Wanted {
     kept: Vec<String>,
     added: Vec<NewNode>,
-    rf: usize,
+    pub(super) rf: usize,
     pub(super) if_number: u64,
 }
 
 impl Wanted {
+    pub(super) const fn node_count(&self) -> usize {
+        self.kept.len() + self.added.len()
+    }
+
     pub(super) fn body(&self) -> RingBody {
         let added = self.added.iter().cloned().map(|NewNode { name, url, replaces }| {
             let url = Some(url);
@@ -183,7 +206,7 @@ impl Wanted {
         let is_wanted = |node: &&RingNode| self.kept.contains(&node.name) || self.added.iter().any(|new| new.is(node));
         status.number > self.if_number
             && status.next_rf.unwrap_or(status.rf) == self.rf
-            && goal.len() == self.kept.len() + self.added.len()
+            && goal.len() == self.node_count()
             && goal.iter().all(is_wanted)
     }
 }

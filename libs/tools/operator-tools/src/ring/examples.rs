@@ -1,6 +1,6 @@
 //! Statuses of a ring for tests.
 
-use kv_api::{ChangeEnd, NodeRole, RingNode, RingPhase, RingStatus};
+use kv_api::{ChangeEnd, NodeRole, NodeStanding, RingNode, RingPhase, RingStatus};
 
 /// A ring of these nodes with two copies. `+d` joins, `-c` leaves, and either makes the phase `copying`.
 pub(crate) fn ring(number: u64, nodes: &str) -> RingStatus {
@@ -17,6 +17,7 @@ pub(crate) fn ring(number: u64, nodes: &str) -> RingStatus {
             },
             replaces: None,
             up: true,
+            standing: Some(NodeStanding::Voting),
             records: Some(100),
             share: 0.25,
             next_share: is_changing.then_some(0.2),

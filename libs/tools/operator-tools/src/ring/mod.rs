@@ -14,6 +14,7 @@ mod report;
 mod requests;
 #[cfg(test)]
 mod tests;
+mod tolerance;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -227,9 +228,16 @@ impl Session<'_> {
             return Err(Failure::Unavailable(why));
         }
         let before = survey.status;
-        let wanted = edit.applied_to(&before)?;
-        let request = requests::begin(&mut self.kvfronts, &wanted, self.patience);
-        let begun = unless_stopped(self.shutdown, Failure::StoppedMidway, request).await?;
+        let begun = if edit.is_under_way(&before) {
+            before.clone()
+        } else {
+            let wanted = edit.applied_to(&before)?;
+            if let Some(warning) = tolerance::lowered(&before, wanted.node_count(), wanted.rf) {
+                screen::complain(&warning);
+            }
+            let request = requests::begin(&mut self.kvfronts, &wanted, self.patience);
+            unless_stopped(self.shutdown, Failure::StoppedMidway, request).await?
+        };
         if waiting.no_wait && begun.phase != RingPhase::Settled {
             return Ok(Report::after(Outcome::Running, &before, begun));
         }

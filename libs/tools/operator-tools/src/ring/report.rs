@@ -5,12 +5,16 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::failure::NO;
-use super::progress;
+use super::{progress, tolerance};
 use crate::screen;
 
 /// The smallest ring that serves while a node is down has this many nodes and copies.
 const TOLERANT_NODES_MIN: usize = 3;
 const TOLERANT_RF_MIN: usize = 2;
+
+const UPDATE_SETTINGS: &str = "\
+Each kvfront must have these settings before its next start; none needs a restart now. With old ones it may not find the ring,
+or take wiped nodes for a new, empty cluster. Only `dronedispatch up` needs no update.";
 
 /// What became of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -118,11 +122,16 @@ impl Report {
                 .map_or_else(String::new, |next| format!(" -> {}", percent(next)));
             // A new node has just passed kvfront's check, but is not reported as up before its first exchange.
             let is_checked = self.outcome == Some(Outcome::Running) && node.role == NodeRole::Joining;
+            let state = match tolerance::standing_unless_voting(node) {
+                Some(standing) => standing.as_str(),
+                None if node.up || is_checked => "up",
+                None => "DOWN",
+            };
             json!({
                 "node": node.name,
                 "url": node.url,
                 "role": node.role,
-                "state": if node.up || is_checked { "up" } else { "DOWN" },
+                "state": state,
                 "records": node.records,
                 "share": percent(node.share) + &next,
             })
@@ -139,13 +148,22 @@ impl Report {
                 "Warning: with fewer than {TOLERANT_NODES_MIN} nodes or {TOLERANT_RF_MIN} copies, keys are unavailable while any node is down."
             ));
         }
+        if status.phase == RingPhase::Settled {
+            steps.extend(tolerance::used_up(status));
+        }
         if !self.switch_off.is_empty() {
-            steps.push(format!("You can switch off {} now.", self.switch_off.join(", ")));
+            let names = self.switch_off.join(", ");
+            // A node that never joined may serve another cluster.
+            steps.push(if self.outcome == Some(Outcome::Completed) {
+                format!("You can switch off {names} now. Nodes inside `dronedispatch up` stop only with it.")
+            } else {
+                format!("No longer part of this ring: {names}.")
+            });
         }
         if status.phase != RingPhase::Settled {
             steps.push("Keep all nodes running. `dronedispatch ring status --watch` follows the change.".to_owned());
         } else if self.outcome == Some(Outcome::Completed) || (self.outcome.is_none() && status.number > 1) {
-            steps.push("Settings for the next start of each kvfront (none needs a restart now):".to_owned());
+            steps.push(UPDATE_SETTINGS.to_owned());
             steps.push(format!("  BACKENDS={}\n  RF={}", self.backends, status.rf));
         }
         steps

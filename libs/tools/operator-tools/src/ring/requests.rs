@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::edit::Wanted;
 use super::failure::Failure;
 use super::kvfronts::{Kvfronts, Miss};
+use super::tolerance;
 
 /// The pause before an attempt that follows an unclear one.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -67,7 +68,19 @@ pub(super) async fn begin(kvfronts: &mut Kvfronts, wanted: &Wanted, patience: Du
                 Ok(_) | Err(_) => {}
             }
         }
-        attempts.after(miss).await?;
+        match attempts.after(miss).await {
+            Err(Failure::Unavailable(why)) => return Err(why_not_begun(kvfronts, why).await),
+            result => result?,
+        }
+    }
+}
+
+/// A kvfront responds 503 both when it cannot be used and when too many nodes are down. The second is a rejection.
+async fn why_not_begun(kvfronts: &mut Kvfronts, why: String) -> Failure {
+    let survey = kvfronts.survey().await.ok();
+    match survey.and_then(|survey| tolerance::exceeded(&survey.status)) {
+        Some(advice) => Failure::Rejected(format!("{why}. {advice}")),
+        None => Failure::Unavailable(why),
     }
 }
 

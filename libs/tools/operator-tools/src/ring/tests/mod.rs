@@ -1,3 +1,4 @@
+mod advice;
 mod mock;
 
 use clap::Parser;
@@ -81,7 +82,7 @@ async fn an_edit_that_does_not_fit_the_ring_is_not_sent() {
         ("remove a b c", 1, "no node would be left"),
         ("add a=http://new:1", 1, "a at http://a:9000 is already in the ring"),
         ("add x=https://b:9000", 1, "b at http://b:9000 is already in the ring"),
-        ("replace a a=http://new:1", 1, "already in the ring"),
+        ("replace a a=http://new:1", 1, "give the new node a new name"),
         ("replace a d=http://d:1 b", 2, "\"b\" has no NEW node"),
         ("replace a d", 2, "NEW: got \"d\""),
         ("abandon", 1, "no change is under way"),
@@ -93,7 +94,9 @@ async fn an_edit_that_does_not_fit_the_ring_is_not_sent() {
     }
     let busy = Mock::start([shows(GET, &ring(2, "a b c +d"))]).await;
     assert_fails(&busy.url, "rf 3", 1, "another change is under way (d joins)").await;
-    assert_fails("a:9000", "status", 2, "--url").await;
+    for url in ["a:9000", "127.0.0.1:24000", "localhost"] {
+        assert_fails(url, "status", 2, "its scheme is missing").await;
+    }
 }
 
 #[tokio::test]
@@ -116,8 +119,9 @@ async fn a_change_is_followed_through_a_restart_to_what_comes_next() {
          b     http://b:9000  member  up     100      25 %\n\
          c     http://c:9000  member  up     100      25 %\n\
          d     http://d:9000  member  up     100      25 %\n\
-         You can switch off a now.\n\
-         Settings for the next start of each kvfront (none needs a restart now):\n  \
+         You can switch off a now. Nodes inside `dronedispatch up` stop only with it.\n\
+         Each kvfront must have these settings before its next start; none needs a restart now. With old ones it may not find the ring,\n\
+         or take wiped nodes for a new, empty cluster. Only `dronedispatch up` needs no update.\n  \
          BACKENDS=b=http://b:9000,c=http://c:9000,d=http://d:9000\n  RF=2\n"
     );
     let json = json!(report);
