@@ -105,7 +105,7 @@ fn obstacle(driving: &Driving, present: &Present, absences: &Absences) -> Option
     if nodes.clone().any(is_awaited) {
         let awaited = front.describe_nodes(is_awaited);
         let is_foreign = |node| role(ring, node) == NodeRole::Joining && front.transport.has_rejected(node);
-        return Some(if nodes.clone().any(is_foreign) {
+        return Some(if (0..front.transport.len()).any(is_foreign) {
             format!("{awaited}; this new node cannot join, so abandon the change")
         } else {
             awaited

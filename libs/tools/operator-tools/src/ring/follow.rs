@@ -13,6 +13,8 @@ use super::report::Outcome;
 const POLL_EVERY: Duration = Duration::from_millis(250);
 /// After so long without progress the next kvfront is asked, because this one may be cut off from the nodes.
 const STANDSTILL: Duration = Duration::from_secs(5);
+/// How long the end is put off while the settled ring waits. Its nodes usually store it within moments.
+const SETTLING_MAX: Duration = Duration::from_secs(2);
 
 /// Returns how the change of `begun` ended, and the status then. Fails if no kvfront reports it for `patience`.
 pub(super) async fn to_end(
@@ -22,11 +24,14 @@ pub(super) async fn to_end(
     meter: &mut Meter,
 ) -> Result<(Outcome, RingStatus), Failure> {
     let (mut last, mut advanced_at) = (begun.clone(), Instant::now());
+    let mut ended_at = None;
     loop {
-        if let Some(outcome) = outcome(begun, &last) {
-            return Ok((outcome, last));
+        let is_settling = last.phase == RingPhase::Settled && last.waiting_for.is_some();
+        match outcome(begun, &last) {
+            Some(_) if is_settling && ended_at.get_or_insert_with(Instant::now).elapsed() < SETTLING_MAX => {}
+            Some(outcome) => return Ok((outcome, last)),
+            None => meter.show(&last),
         }
-        meter.show(&last);
         let status = next_status(kvfronts, last.number, patience, meter).await?;
         if (status.number, status.keys_copied) != (last.number, last.keys_copied) {
             advanced_at = Instant::now();

@@ -36,6 +36,9 @@ pub(super) struct Report {
     pub(super) outcome: Option<Outcome>,
     /// The nodes that the change has left outside.
     pub(super) switch_off: Vec<String>,
+    /// The same while the settled ring waits: these nodes may be the only ones that know that it was chosen.
+    #[serde(skip)]
+    keep_running: Vec<String>,
     /// The value of `BACKENDS` for the settled ring.
     backends: String,
     #[serde(flatten)]
@@ -48,6 +51,7 @@ impl Report {
         Self {
             outcome: None,
             switch_off: Vec::new(),
+            keep_running: Vec::new(),
             backends: settled.map(backends_entry).collect::<Vec<_>>().join(","),
             status,
         }
@@ -66,9 +70,14 @@ impl Report {
     pub(super) fn and_nodes_of(mut self, earlier: &RingStatus) -> Self {
         let is_gone = |node: &&RingNode| !self.status.nodes.iter().any(|present| present.name == node.name);
         let gone = earlier.nodes.iter().filter(is_gone);
-        self.switch_off.extend(gone.map(|node| node.name.clone()));
-        self.switch_off.sort();
-        self.switch_off.dedup();
+        let names = if self.status.phase == RingPhase::Settled && self.status.waiting_for.is_some() {
+            &mut self.keep_running
+        } else {
+            &mut self.switch_off
+        };
+        names.extend(gone.map(|node| node.name.clone()));
+        names.sort();
+        names.dedup();
         self
     }
 
@@ -150,6 +159,12 @@ impl Report {
         }
         if status.phase == RingPhase::Settled {
             steps.extend(tolerance::used_up(status));
+        }
+        if !self.keep_running.is_empty() {
+            steps.push(format!(
+                "No longer part of this ring: {}. Stop none of them while `dronedispatch ring status` says \"waiting\".",
+                self.keep_running.join(", ")
+            ));
         }
         if !self.switch_off.is_empty() {
             let names = self.switch_off.join(", ");

@@ -4,7 +4,7 @@ use kv_api::{NodeStanding, RingStatus};
 
 use super::mock::{DELETE, GET, Mock, PUT, fails, shows};
 use super::{abandoned, assert_fails, command};
-use crate::ring::examples::ring;
+use crate::ring::examples::{ring, waiting};
 use crate::ring::report::{Outcome, Report};
 use crate::ring::tolerance;
 
@@ -86,4 +86,14 @@ async fn nobody_is_told_to_switch_off_a_node_that_never_joined() {
         text.contains("No longer part of this ring: d.") && !text.contains("switch off"),
         "{text}"
     );
+}
+
+#[tokio::test]
+async fn old_nodes_are_needed_until_the_settled_ring_is_stored() {
+    let (before, end) = (ring(2, "a b c -d"), ring(4, "a b c"));
+    let unstored = waiting(end.clone(), "the nodes have yet to store the ring");
+    let report = Report::after(Outcome::Completed, &before, unstored.clone());
+    assert!(report.switch_off.is_empty() && report.text().contains("d. Stop none of them"));
+    let mock = Mock::start([shows(GET, &before), shows(GET, &unstored), shows(GET, &end)]).await;
+    assert_eq!(command(&mock.url, "status --watch").await.unwrap().switch_off, ["d"]);
 }
