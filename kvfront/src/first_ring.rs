@@ -12,12 +12,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::clocks::Clocks;
 use crate::config::Config;
-use crate::ring::{Backend, NewestRing, Ring, RingError, seeds};
+use crate::ring::seeds::{self, Heard, SEEDS_TIMEOUT};
+use crate::ring::{Backend, Extras, NewestRing, Ring, RingError};
 use crate::transport::{RingCallError, RingCaller};
 
-/// How long nodes that do not answer are asked for a stored ring, when the settings describe none.
-const SEEDS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause between two such attempts.
+/// The pause between two attempts to ask the nodes for a stored ring.
 const SEEDS_PAUSE: Duration = Duration::from_millis(100);
 
 /// Document 1, if `BACKENDS` has enough nodes for `RF`. With fewer, they can only be the seeds of a ring that they have stored.
@@ -30,19 +29,16 @@ pub(crate) async fn find(
     clocks: &Arc<Clocks>,
 ) -> anyhow::Result<Arc<NewestRing>> {
     let backends = config.nodes()?;
+    let extras = Extras {
+        later_nodes: config.later_nodes()?,
+        are_fixed: config.has_own_nodes,
+    };
     let (rf, nodes) = match Ring::new(backends.clone(), config.rf) {
         Err(RingError::BadRf { rf, nodes }) => (rf, nodes),
-        ring => {
-            let newest = NewestRing::first(ring?);
-            newest.add_overrides(&config.later_nodes()?);
-            if config.has_own_nodes {
-                newest.give_no_advice();
-            }
-            return Ok(newest);
-        }
+        ring => return Ok(NewestRing::first_with(ring?, &extras)),
     };
     match stored(&backends, credentials, clocks).await {
-        Ok(document) => Ok(NewestRing::stored(document, &backends, rf)?),
+        Ok(document) => Ok(NewestRing::stored(document, &backends, rf, &extras)?),
         Err(why) => {
             let takes = format!("a whole number from 1 to the number of nodes in BACKENDS, which is {nodes} ({why})");
             Err(SettingError::new("RF", rf, takes).into())
@@ -57,18 +53,22 @@ async fn stored(backends: &[Backend], credentials: &Credentials, clocks: &Arc<Cl
     let deadline = Instant::now() + SEEDS_TIMEOUT;
     loop {
         let answers = join_all(callers.iter().map(|caller| caller.call(Epoch::default(), None))).await;
-        let (mut replies, mut silent) = (Vec::new(), Vec::new());
+        let is_late = Instant::now() >= deadline;
+        let (mut heard, mut silent) = (Vec::new(), Vec::new());
         for (backend, answer) in backends.iter().zip(answers) {
-            match answer {
-                Ok(reply) => replies.push(reply),
-                Err(RingCallError::Unsupported) => {}
-                Err(error) => silent.push(format!("{backend}: {error}")),
-            }
+            heard.push(match answer {
+                Ok(reply) => Heard::Reply(Box::new(reply)),
+                Err(RingCallError::Unsupported) => Heard::Absent,
+                Err(error) => {
+                    silent.push(format!("{backend}: {error}"));
+                    if is_late { Heard::Absent } else { Heard::Silent }
+                }
+            });
         }
-        match seeds::elect(&replies, 0) {
+        match seeds::elect(backends, &heard) {
             Some(document) => return Ok(document.clone()),
             None if silent.is_empty() => return Err("they have not stored a ring to use instead".to_owned()),
-            None if Instant::now() >= deadline => {
+            None if is_late => {
                 return Err(format!(
                     "no stored ring was found to use instead; {}",
                     silent.join("; ")

@@ -2,18 +2,21 @@
 //! [driver](crate::driver).
 //!
 //! An operation that was started ends within the limits' deadline.
+//!
+//! - `admitting`: when a call may start. `many`: the commands of a batch.
+
+mod admitting;
+mod many;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::change::Command;
 use register::message::Held;
 use register::proposer::turns::{Change, goes_together};
 use register::proposer::{Consistency, Event, Limits, Operation, Outcome, Retry};
 use register::{Key, Reply, Request, RequestId};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
 pub use crate::admission::NotStarted;
@@ -46,18 +49,6 @@ pub struct Front {
     serving: Arc<AtomicBool>,
     turns: Arc<Turns>,
 }
-
-/// What came of starting a command.
-enum Started {
-    Running(Box<Running>),
-    /// It was refused before anything was sent.
-    Ended(Finished),
-    /// Another change has the turn at its key: it has to wait.
-    MustWait(KeyCommand),
-}
-
-/// A call that waits for the start gives up this long before its deadline, so that its client still learns that nothing was started.
-const START_MARGIN: Duration = Duration::from_millis(250);
 
 /// Why nothing is started while too few nodes have clocks that fit this one's.
 const CLOCK_REFUSED: &str = "clock skew: the nodes refuse this kvfront's clock, or it theirs (MAX_CLOCK_SKEW_MS)";
@@ -114,20 +105,6 @@ impl Front {
         self.transport.newest().superseded(&self.ring).await;
     }
 
-    /// True once the clocks of a quorum of every preference list are known. A new ballot is then above all acknowledged ones.
-    #[must_use]
-    pub fn is_learnt(&self) -> bool {
-        if self.serving.load(Ordering::Relaxed) {
-            return true;
-        }
-        let transport = self.transport.latest();
-        let enough = transport.ring().has_quorums(|node| transport.is_learnt(node));
-        if enough {
-            self.serving.store(true, Ordering::Relaxed);
-        }
-        enough
-    }
-
     /// The nodes for which `lacks` holds, with the last error of each, for messages.
     #[must_use]
     pub fn describe_nodes(&self, lacks: impl Fn(usize) -> bool) -> String {
@@ -143,49 +120,6 @@ impl Front {
             })
             .collect();
         names.join("; ")
-    }
-
-    /// Room for `operations` at once (capped at half of all there is), held until dropped. A call that comes before
-    /// [`Self::is_learnt`] keeps its room and waits, for as long as an operation may take.
-    ///
-    /// # Errors
-    /// [`NotStarted`]: too busy, or the clocks could not be learnt in time.
-    pub async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
-        let room = self.slots.take(operations)?;
-        if !self.is_learnt() {
-            // Boxed: it happens at the start only, and every operation's future would be larger for it.
-            Box::pin(self.learn()).await?;
-        }
-        Ok(room)
-    }
-
-    /// [`Self::admit`], unless that might have to wait.
-    pub(crate) fn admit_now(&self, operations: usize) -> Option<Result<OwnedSemaphorePermit, NotStarted>> {
-        self.serving
-            .load(Ordering::Relaxed)
-            .then(|| self.slots.take(operations))
-    }
-
-    /// Waits until [`Self::is_learnt`], until shortly before an operation's deadline.
-    async fn learn(&self) -> Result<(), NotStarted> {
-        let mut news = self.transport.news();
-        let patience = Duration::from_millis(self.limits.deadline_ms).saturating_sub(START_MARGIN);
-        // `news` fires when a node votes for the first time.
-        let learnt = timeout(patience, news.wait_for(|()| self.is_learnt())).await.is_ok();
-        if learnt {
-            return Ok(());
-        }
-        let front = self.latest();
-        let missing = front.describe_nodes(|node| front.ring.is_voter(node) && !front.transport.is_learnt(node));
-        Err(NotStarted::Learning(missing))
-    }
-
-    /// Whether [`Self::admit`] would find room for so many operations now, without taking it.
-    ///
-    /// # Errors
-    /// [`NotStarted::Busy`].
-    pub fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
-        self.slots.check(operations)
     }
 
     /// Runs one command to its end, under newer documents if the ring changes. Changes of one key take [`Turns`].
@@ -238,84 +172,6 @@ impl Front {
         };
         self.drive(self.running(key, command, retry, consistency, turn, scope))
             .await
-    }
-
-    /// Runs commands side by side, at most `at_once` at a time: as [`Self::run`] does each, and cheaper. Gives their outcomes in the same
-    /// order.
-    pub async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Outcome> {
-        let finished = self.finish_all(commands, at_once).await.into_iter();
-        finished
-            .map(|finished| finished.map_or_else(lost, |finished| finished.outcome))
-            .collect()
-    }
-
-    /// Like [`Self::run_all`], with errors that name the silent nodes.
-    pub(crate) async fn answer_all(
-        &self,
-        commands: Vec<KeyCommand>,
-        at_once: usize,
-    ) -> Vec<Result<RegisterAnswer, OpError>> {
-        let finished = self.finish_all(commands, at_once).await.into_iter();
-        let unnamed = || RegisterAnswer::named(lost(), |_| None);
-        finished
-            .map(|finished| finished.map_or_else(unnamed, answer_of))
-            .collect()
-    }
-
-    async fn finish_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Option<Finished>> {
-        let mut outcomes: Vec<Option<Finished>> = std::iter::repeat_with(|| None).take(commands.len()).collect();
-        let mut commands = (0..).zip(commands);
-        let mut driver = self.driver();
-        // Changes of keys at which another change has the turn.
-        let mut waiting = FuturesUnordered::new();
-        loop {
-            while driver.running() + waiting.len() < at_once
-                && let Some((number, command)) = commands.next()
-            {
-                match self.start(command) {
-                    Started::Running(running) => driver.start(number, running),
-                    Started::Ended(outcome) => outcomes[number as usize] = Some(outcome),
-                    Started::MustWait(command) => {
-                        waiting.push(async move { (number, self.finish(command, Scope::AnyDocument).await) });
-                    }
-                }
-            }
-            tokio::select! {
-                ended = driver.next(), if driver.running() > 0 => {
-                    for (number, outcome) in ended {
-                        outcomes[number as usize] = Some(outcome);
-                    }
-                }
-                Some((number, outcome)) = waiting.next(), if !waiting.is_empty() => {
-                    outcomes[number as usize] = Some(outcome);
-                }
-                else => break,
-            }
-        }
-        outcomes
-    }
-
-    /// Starts a command, unless it has to wait for its turn.
-    fn start(&self, command: KeyCommand) -> Started {
-        let retry = retry_of(command.request, &self.clocks);
-        let turn = if command.command == Command::Get {
-            None
-        } else {
-            match self.turns.begin(&command.key, goes_together(&command.command, retry)) {
-                Some(turn) => Some(turn),
-                None => return Started::MustWait(command),
-            }
-        };
-        if self.is_clock_refused(&command.key, command.consistency) {
-            return Started::Ended(self.not_started(&command.key, retry, CLOCK_REFUSED.to_owned()));
-        }
-        let KeyCommand {
-            key,
-            command,
-            consistency,
-            ..
-        } = command;
-        Started::Running(self.running(key, command, retry, consistency, turn, Scope::AnyDocument))
     }
 
     fn running(

@@ -29,6 +29,7 @@ pub use register::hashing::{PARTITIONS, stable_hash};
 pub use self::backend::{Backend, NODES_MAX, RingError};
 use self::circle::Circle;
 pub use self::circle::VNODES_PER_NODE;
+pub(crate) use self::newest::Extras;
 pub use self::newest::NewestRing;
 
 /// The preference list of a partition. While the ring changes, it has the nodes of both lists.

@@ -1,6 +1,7 @@
 //! `PUT /ring`, `GET /ring/change` and `DELETE /ring/change`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
@@ -15,6 +16,9 @@ use crate::change::{Progress, Rejection, request, role};
 use crate::front::Front;
 use crate::fronts::Fronts;
 use crate::ring::Backend;
+
+/// How long the response waits for the first answer of a new node, so that it does not show the node as down.
+const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Accepted = (StatusCode, Json<RingStatus>);
 
@@ -75,6 +79,8 @@ where
         Ok(work.await?)
     })
     .await?;
+    let front = api.nodes()?.0.current();
+    front.transport.until_tried(FIRST_ANSWER_TIMEOUT).await;
     Ok((StatusCode::ACCEPTED, Json(current_status(&api)?)))
 }
 

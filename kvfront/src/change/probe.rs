@@ -29,14 +29,7 @@ impl Members {
     /// Tells each member this front's document. A member that has a newer one makes the front outdated.
     pub(super) async fn ask(front: &Front) -> Self {
         let (ring, transport) = (&front.ring, &front.transport);
-        let ask = |node: usize| async move {
-            let backend = &ring.backends()[node];
-            let reply = transport.probe(backend, ring.adoption_for(&backend.name)).await;
-            if let Some(document) = reply.as_ref().ok().and_then(|reply| reply.document.as_ref()) {
-                transport.newest().offer(document);
-            }
-            (backend.clone(), reply)
-        };
+        let ask = |node: usize| async move { (ring.backends()[node].clone(), transport.tell_ring(node).await) };
         let members = (0..ring.backends().len()).filter(|&node| ring.is_in_settled(node));
         Self(join_all(members.map(ask)).await)
     }

@@ -1,7 +1,7 @@
 //! The newest ring that this kvfront knows. It never goes back, and never to another cluster.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use register::ring::{Document, Layout, Stage};
 use tokio::sync::watch;
@@ -17,6 +17,8 @@ pub struct NewestRing {
     address: AtomicUsize,
     /// Held while a ring is built, so that rings are published in order.
     settings: Mutex<Settings>,
+    /// The incarnations of the nodes with which this kvfront began to serve. Under document 1 nothing else identifies its cluster.
+    first_voters: OnceLock<Vec<u64>>,
 }
 
 /// `BACKENDS` and `RF`.
@@ -31,11 +33,24 @@ struct Settings {
     gives_advice: bool,
 }
 
+/// The settings of a kvfront that runs in one process with its nodes.
+#[derive(Debug, Default)]
+pub(crate) struct Extras {
+    /// The URLs of nodes that `BACKENDS` does not name.
+    pub(crate) later_nodes: Vec<Backend>,
+    /// No user can change the settings, so the log does not say which values they should have.
+    pub(crate) are_fixed: bool,
+}
+
 impl NewestRing {
     /// Begins at document 1.
     #[must_use]
     pub fn first(ring: Ring) -> Arc<Self> {
-        let settings = Settings::new(ring.backends(), ring.rf());
+        Self::first_with(ring, &Extras::default())
+    }
+
+    pub(crate) fn first_with(ring: Ring, extras: &Extras) -> Arc<Self> {
+        let settings = Settings::new(ring.backends(), ring.rf(), extras);
         Self::new(ring, settings)
     }
 
@@ -43,8 +58,13 @@ impl NewestRing {
     ///
     /// # Errors
     /// As [`Ring::of`].
-    pub fn stored(document: Document, backends: &[Backend], rf: usize) -> Result<Arc<Self>, RingError> {
-        let mut settings = Settings::new(backends, rf);
+    pub(crate) fn stored(
+        document: Document,
+        backends: &[Backend],
+        rf: usize,
+        extras: &Extras,
+    ) -> Result<Arc<Self>, RingError> {
+        let mut settings = Settings::new(backends, rf, extras);
         let ring = settings.ring_of(document)?;
         Ok(Self::new(ring, settings))
     }
@@ -55,6 +75,7 @@ impl NewestRing {
             address: AtomicUsize::new(Arc::as_ptr(&ring).addr()),
             ring: watch::Sender::new(ring),
             settings: Mutex::new(settings),
+            first_voters: OnceLock::new(),
         })
     }
 
@@ -88,6 +109,21 @@ impl NewestRing {
         }
     }
 
+    /// Notes that this kvfront serves, with the nodes of these incarnations.
+    pub(crate) fn began_to_serve(&self, voters: Vec<u64>) {
+        self.first_voters.get_or_init(|| voters);
+    }
+
+    /// Like [`Self::offer`], on one node's word. Under document 1 that counts only once this kvfront serves, and only if the node
+    /// `has_voted` for it or the document remembers one that has.
+    pub(crate) fn hear(&self, document: &Document, has_voted: bool) {
+        let is_ours =
+            |voters: &Vec<u64>| has_voted || document.peers.iter().any(|peer| voters.contains(&peer.incarnation));
+        if self.get().document().number > 1 || self.first_voters.get().is_some_and(is_ours) {
+            self.offer(document);
+        }
+    }
+
     /// Like [`Self::offer`], for the document that the nodes of `BACKENDS` have [elected](super::seeds::elect).
     pub(crate) fn join(&self, document: &Document) {
         let mut settings = self.lock();
@@ -96,21 +132,14 @@ impl NewestRing {
         }
     }
 
-    /// Gives URLs to nodes that `BACKENDS` does not name, from the next document on.
-    pub(crate) fn add_overrides(&self, backends: &[Backend]) {
-        self.lock().overrides.add(backends);
-    }
-
-    /// For settings that no user can change: the log does not say which values they should have.
-    pub(crate) fn give_no_advice(&self) {
-        self.lock().gives_advice = false;
-    }
-
     /// From now on this node is reached at the document's URL, whatever `BACKENDS` says.
-    pub(crate) fn drop_override(&self, name: &str) {
+    pub(crate) fn drop_override(&self, backend: &Backend) {
         let mut settings = self.lock();
-        settings.overrides.remove(name);
-        self.publish(&mut settings, self.get().document().clone());
+        let ring = self.get();
+        if ring.backends().contains(backend) && settings.overrides.remove(backend) {
+            tracing::warn!(node = %backend, "the node is not at its URL in BACKENDS; the ring's URL is used");
+            self.publish(&mut settings, ring.document().clone());
+        }
     }
 
     fn publish(&self, settings: &mut Settings, document: Document) {
@@ -131,13 +160,13 @@ impl NewestRing {
 }
 
 impl Settings {
-    fn new(backends: &[Backend], rf: usize) -> Self {
+    fn new(backends: &[Backend], rf: usize, extras: &Extras) -> Self {
         Self {
             names: backends.iter().map(|backend| Arc::clone(&backend.name)).collect(),
             rf,
-            overrides: Overrides::new(backends),
+            overrides: Overrides::new(backends.iter().chain(&extras.later_nodes)),
             compared: None,
-            gives_advice: true,
+            gives_advice: !extras.are_fixed,
         }
     }
 

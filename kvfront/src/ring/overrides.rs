@@ -21,17 +21,12 @@ struct Override {
 pub(super) struct Overrides(Vec<Override>);
 
 impl Overrides {
-    pub(super) fn new(backends: &[Backend]) -> Self {
-        let mut overrides = Self(Vec::new());
-        overrides.add(backends);
-        overrides
-    }
-
-    pub(super) fn add(&mut self, backends: &[Backend]) {
-        self.0.extend(backends.iter().map(|backend| Override {
+    pub(super) fn new<'a>(backends: impl Iterator<Item = &'a Backend>) -> Self {
+        let of = |backend: &Backend| Override {
             backend: backend.clone(),
             instead_of: None,
-        }));
+        };
+        Self(backends.map(of).collect())
     }
 
     /// The overrides that apply under a stored document.
@@ -59,8 +54,10 @@ impl Overrides {
         applied
     }
 
-    /// From now on this node is reached at the document's URL.
-    pub(super) fn remove(&mut self, name: &str) {
-        self.0.retain(|own| &*own.backend.name != name);
+    /// From now on this node is reached at the document's URL. False if there was no such entry.
+    pub(super) fn remove(&mut self, backend: &Backend) -> bool {
+        let before = self.0.len();
+        self.0.retain(|own| own.backend != *backend);
+        self.0.len() < before
     }
 }

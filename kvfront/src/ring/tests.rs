@@ -10,7 +10,7 @@ use register::message::RingReply;
 use register::ring::{Document, Layout, Member, Phase};
 use register::{Epoch, HlcTime, Key};
 
-use super::seeds::elect;
+use super::seeds::{Heard, elect};
 use super::{Backend, NewestRing, PARTITIONS, Ring, RingError, stable_hash};
 
 fn ring(list: &str, rf: usize) -> Ring {
@@ -257,7 +257,7 @@ fn an_override_gives_way_to_a_url_that_a_change_sets() {
     assert_eq!(urls(), ["http://moved:1", "http://proxy:2", "http://c:1", "http://d:1"]);
     newest.offer(&document.abandon().unwrap());
     assert_eq!(urls(), ["http://proxy:1", "http://proxy:2", "http://d:1"]);
-    newest.drop_override("b");
+    newest.drop_override(&newest.get().backends()[1]);
     assert_eq!(urls()[1], "http://b:1");
 }
 
@@ -276,7 +276,13 @@ fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
         has_proposal: false,
     };
     let with = |document: &Document| reply(Some(document.epoch), Some(document));
-    let second = copying(add_d);
+    let mut second = copying(add_d);
+    second.peers = vec![register::membership::Peer {
+        name: "a".into(),
+        generation: 1,
+        incarnation: 7,
+        commit: 0,
+    }];
     let third = second.join().unwrap();
     let other = Document {
         number: 9,
@@ -284,10 +290,28 @@ fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
         cluster: Some(Epoch(9)),
         ..second.clone()
     };
-    let (blank, lagging) = (reply(None, None), reply(Some(second.origin), None));
-    assert_eq!(elect(&[with(&other), with(&second), with(&third)], 0), Some(&third));
-    assert_eq!(elect(&[with(&second), lagging.clone()], 1), Some(&second));
-    assert_eq!(elect(&[blank.clone(), blank, with(&second)], 0), Some(&second));
-    assert_eq!(elect(&[with(&other)], 2), None, "the others may outvote it");
-    assert_eq!(elect(&[with(&other), lagging], 0), None);
+    let seeds = Backend::parse_list("a=http://a:1,b=http://b:1,x=http://x:1").unwrap();
+    let elect = |heard: [Heard; 3]| elect(&seeds, &heard).cloned();
+    let of = |reply| Heard::Reply(Box::new(reply));
+    let with = |document: &Document| of(with(document));
+    let under_first = |incarnation| {
+        let mut reply = reply(Some(second.origin), None);
+        reply.status.incarnation = incarnation;
+        of(reply)
+    };
+    let blank = || of(reply(None, None));
+    assert_eq!(elect([with(&other), with(&second), with(&third)]), Some(third));
+    let won = Some(second.clone());
+    assert_eq!(elect([under_first(7), with(&second), Heard::Pending]), won);
+    assert_eq!(elect([blank(), blank(), with(&second)]), won);
+    assert_eq!(elect([Heard::Pending, Heard::Pending, with(&other)]), None);
+    assert_eq!(elect([under_first(7), blank(), with(&other)]), None);
+
+    assert_eq!(elect([with(&second), Heard::Silent, Heard::Absent]), won, "it lists b");
+    assert_eq!(elect([with(&second), blank(), Heard::Silent]), None, "x may outvote it");
+    assert_eq!(elect([with(&second), with(&second), Heard::Silent]), won);
+
+    assert_eq!(elect([under_first(8), with(&second), blank()]), None, "another a");
+    assert_eq!(elect([with(&second), blank(), under_first(8)]), won, "x was removed");
+    assert_eq!(elect([with(&second), under_first(8), under_first(9)]), None);
 }

@@ -102,6 +102,12 @@ impl Health {
         lock(&self.state).learnt
     }
 
+    /// True until the first envelope has been answered or has failed.
+    pub(super) fn is_untried(&self) -> bool {
+        let state = lock(&self.state);
+        state.last_answer.is_none() && state.error.is_none()
+    }
+
     /// A good answer to an envelope: the node is well.
     pub(super) fn answered(&self, report: SelfReport, now_unix_ms: u64) -> News {
         let mut state = lock(&self.state);

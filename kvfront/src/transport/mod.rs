@@ -12,11 +12,13 @@
 //! - `node`: what waits for a node and how it is posted; `lane`: envelopes; `calls`: everything else but `changes`, a node's feed.
 //! - `queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
 //! - `pool`: the tasks of each node. `ring_call`: ring documents. `refusal`: what a node says when it does nothing.
+//! - `identity`: which of two URLs leads to the node of a name.
 
 mod calls;
 pub(crate) mod changes;
 mod connection;
 mod health;
+mod identity;
 mod lane;
 mod node;
 mod pool;
@@ -160,6 +162,20 @@ impl Transport {
     /// There was no usable answer within [`REQUEST_TIMEOUT`].
     pub async fn tell_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
         self.nodes[node].ask_ring(&self.ring, true).await
+    }
+
+    /// Whether the node has to be told this document even if it has it: it rejected the last one, or it may not be the node of its name.
+    #[must_use]
+    pub fn must_be_told(&self, node: usize) -> bool {
+        let node = &self.nodes[node];
+        node.ring_calls.rejection().is_some() || node.is_unconfirmed(self.ring.document())
+    }
+
+    /// Waits until each node of the newest ring has answered or failed once, or for `limit`. Until then a new node counts as suspected.
+    pub async fn until_tried(self: &Arc<Self>, limit: Duration) {
+        let mut news = self.news();
+        let are_tried = |(): &()| !self.latest().nodes.iter().any(|node| node.health.is_untried());
+        drop(timeout(limit, news.wait_for(are_tried)).await);
     }
 
     /// A ring call to any address, over a connection of its own. The document in the answer is not taken.

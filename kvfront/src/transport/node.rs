@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected};
 use super::health::{Health, News, SelfReport, clock_refusal_ms};
+use super::identity::Confirmed;
 use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue};
 use super::refusal::{REFUSED_CLOCK, Refusal, is_ring_refusal};
 use super::ring_call::{RingCallError, RingCaller};
@@ -100,6 +101,7 @@ pub(super) struct Node {
     pub(super) metrics: Arc<FrontMetrics>,
     pub(super) newest: Arc<NewestRing>,
     pub(super) ring_calls: RingCaller,
+    pub(super) confirmed: Mutex<Option<Confirmed>>,
     news: watch::Sender<()>,
     /// Requests per envelope: halved when a reply was too large to read, grown again by good replies.
     pub(super) batch_max: AtomicUsize,
@@ -128,6 +130,7 @@ impl Node {
             clocks,
             metrics,
             newest,
+            confirmed: Mutex::default(),
             news,
             batch_max: AtomicUsize::new(ENVELOPE_MAX_REQUESTS),
             calls: Semaphore::new(CALLS_PER_NODE),
@@ -201,10 +204,14 @@ impl Node {
     /// Asks the node for its document, and takes that if it is newer. With `tell`, the node gets that of `ring` first.
     pub(super) async fn ask_ring(&self, ring: &Ring, tell: bool) -> Result<RingReply, RingCallError> {
         let adoption = tell.then(|| ring.adoption_for(&self.backend.name)).flatten();
+        if adoption.is_some() {
+            self.confirm_name(ring).await?;
+        }
         let before = self.ring_calls.rejection();
         let reply = self.ring_calls.call(ring.epoch(), adoption).await?;
         if let Some(document) = &reply.document {
-            self.newest.offer(document);
+            let has_voted = self.health.commit_shown(reply.status.incarnation).is_some();
+            self.newest.hear(document, has_voted);
         }
         if let Some(reason) = self.ring_calls.rejection() {
             if before.as_ref() != Some(&reason) {

@@ -16,7 +16,8 @@ use tokio::time::Instant;
 use super::worker::{Worker, WorkerState};
 use crate::front::Front;
 use crate::fronts::follow_successor;
-use crate::ring::{Backend, seeds};
+use crate::ring::Backend;
+use crate::ring::seeds::{self, Heard, SEEDS_TIMEOUT};
 
 /// How often each node is asked for its document.
 const ASK_EVERY: Duration = Duration::from_secs(1);
@@ -88,18 +89,24 @@ impl Following {
         let reads_successor = &AtomicBool::new(false);
         let visit = |node| async move { (node, self.visit(node, reads_successor).await) };
         let mut visits: FuturesUnordered<_> = (0..nodes).map(visit).collect();
-        let (mut is_told, mut replies) = (vec![false; nodes], Vec::new());
+        let (mut is_told, mut heard) = (vec![false; nodes], vec![Heard::Pending; nodes]);
         while let Some((node, reply)) = visits.next().await {
-            if let Some(reply) = reply {
-                is_told[node] = self.has_document(&reply);
-                replies.push(reply);
-            }
-            // A kvfront that has served under document 1 knows its cluster.
+            is_told[node] = reply.as_ref().is_some_and(|reply| self.has_document(reply));
+            // A kvfront that has served does not leave its nodes because they are away.
+            let has_served = front.is_learnt();
+            heard[node] = match reply {
+                Some(reply) => Heard::Reply(Box::new(reply)),
+                None if has_served || self.began.elapsed() < SEEDS_TIMEOUT => Heard::Silent,
+                None => Heard::Absent,
+            };
             if front.ring.document().number == 1
-                && !front.is_learnt()
-                && let Some(document) = seeds::elect(&replies, visits.len())
+                && let Some(document) = seeds::elect(front.ring.backends(), &heard)
             {
-                front.transport.newest().join(document);
+                if has_served {
+                    front.transport.newest().offer(document);
+                } else {
+                    front.transport.newest().join(document);
+                }
             }
         }
         is_told
@@ -107,7 +114,7 @@ impl Following {
 
     async fn visit(&self, node: usize, reads_successor: &AtomicBool) -> Option<RingReply> {
         let transport = &self.front.transport;
-        let reply = if self.is_told[node] {
+        let reply = if self.is_told[node] && !transport.must_be_told(node) {
             match transport.ask_ring(node).await {
                 Ok(reply) if !self.has_document(&reply) => transport.tell_ring(node).await,
                 reply => reply,
@@ -131,7 +138,8 @@ impl Following {
         reply.rejected.is_none() && reply.status.epoch == Some(self.front.ring.epoch())
     }
 
-    /// Gives up the URL in `BACKENDS` if the node has not answered there under this document, but does at the document's URL.
+    /// Gives up the URL in `BACKENDS` if the node has not answered there under this document, but the remembered node of its name does at
+    /// the document's URL. Any empty node there would take the name, so it is asked before it is told.
     async fn check_override(&self, node: usize) {
         let (ring, transport) = (&self.front.ring, &self.front.transport);
         let (used, stored) = (&ring.backends()[node], Backend::of(ring.document().members()[node]));
@@ -141,11 +149,26 @@ impl Following {
         if used.url == stored.url || has_answered {
             return;
         }
+        let reply = transport.probe(&stored, None).await;
+        if !reply.is_ok_and(|reply| Some(reply.status.incarnation) == self.remembered(&stored.name)) {
+            return;
+        }
         let reply = transport.probe(&stored, ring.adoption_for(&stored.name)).await;
         if reply.is_ok_and(|reply| self.has_document(&reply)) {
-            tracing::warn!(node = %used, url = %stored.url, "the node is not at its URL in BACKENDS; the ring's URL is used");
-            transport.newest().drop_override(&stored.name);
+            transport.newest().drop_override(used);
         }
+    }
+
+    /// The newest incarnation of this name that the document or one of its nodes remembers.
+    fn remembered(&self, name: &str) -> Option<u64> {
+        let reports = (0..self.is_told.len()).filter_map(|node| self.front.transport.ring_report(node));
+        let reports: Vec<_> = reports.filter(|report| self.has_document(&report.reply)).collect();
+        let of_nodes = reports.iter().flat_map(|report| &report.reply.status.peers);
+        let peers = self.front.ring.document().peers.iter().chain(of_nodes);
+        let newest = peers
+            .filter(|peer| *peer.name == *name)
+            .max_by_key(|peer| peer.generation);
+        newest.map(|peer| peer.incarnation)
     }
 
     /// Tells a node that it has left, so that it drops its records. Returns it if that has to be tried again.

@@ -18,6 +18,7 @@ mod kv;
 mod locks;
 mod membership;
 mod on_etcd;
+mod outdated_backends;
 mod program;
 mod repairing;
 mod replication;

@@ -1,0 +1,111 @@
+//! Which node has a member's name, when this kvfront reaches it at another URL than the document gives.
+//!
+//! An empty node takes whatever name it is told. If `BACKENDS` is out of date, that would make a second node of the name, and two kvfronts
+//! would count different nodes in their quorums. So both URLs are asked before the first is told anything.
+
+use std::sync::Arc;
+
+use register::Epoch;
+use register::message::RingReply;
+use register::ring::Document;
+use tokio::time::timeout;
+
+use super::connection::REQUEST_TIMEOUT;
+use super::node::{Node, SUSPECT_AFTER};
+use super::queue::lock;
+use super::ring_call::{RingCallError, RingCaller};
+use crate::ring::{Backend, Ring};
+
+/// The node of this incarnation has the name, though the document gives that URL.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Confirmed {
+    incarnation: u64,
+    instead_of: Arc<str>,
+}
+
+impl Node {
+    /// The member of this name as a stored document has it, if that is at another URL.
+    fn stored_elsewhere(&self, document: &Document) -> Option<Backend> {
+        let mut members = document.members().into_iter();
+        let member = members.find(|member| member.name == self.backend.name)?;
+        (document.number > 1 && member.url != self.backend.url).then(|| Backend::of(member))
+    }
+
+    /// Whether the document gives another URL, which has not been compared with this one yet.
+    pub(super) fn is_unconfirmed(&self, document: &Document) -> bool {
+        self.stored_elsewhere(document).is_some_and(|stored| {
+            let confirmed = lock(&self.confirmed);
+            confirmed.as_ref().is_none_or(|own| own.instead_of != stored.url)
+        })
+    }
+
+    /// `Ok` if this node may be told the document under its name. If the name belongs to the node at the document's URL, that URL is used
+    /// from now on.
+    pub(super) async fn confirm_name(&self, ring: &Ring) -> Result<(), RingCallError> {
+        let (document, name) = (ring.document(), &*self.backend.name);
+        let Some(stored) = self.stored_elsewhere(document) else {
+            return Ok(());
+        };
+        let caller =
+            |backend: &Backend| RingCaller::new(backend.clone(), self.credentials.clone(), Arc::clone(&self.clocks));
+        let (here, there) = (caller(&self.backend), caller(&stored));
+        // Under no epoch, so that the replies have their documents.
+        let ask = async |caller: &RingCaller| caller.call(Epoch::default(), None).await;
+        let own = ask(&here).await?;
+        let confirmed = Some(Confirmed {
+            incarnation: own.status.incarnation,
+            instead_of: Arc::clone(&stored.url),
+        });
+        if *lock(&self.confirmed) == confirmed {
+            return Ok(());
+        }
+        let own_claim = claim(document, name, &own);
+        // Operations may be waiting for a known node, and this kvfront may have no route to the document's URL.
+        let patience = own_claim.map_or(REQUEST_TIMEOUT, |_| SUSPECT_AFTER);
+        if let Ok(Ok(other)) = timeout(patience, ask(&there)).await {
+            let is_other_better = if other.status.incarnation == own.status.incarnation {
+                // One node never goes back to an older document. So this one is the disk that a moved node left behind.
+                number_of(&own) < number_of(&other) && number_of(&ask(&here).await?) < number_of(&other)
+            } else {
+                // Of two equals, the document's is the one that all kvfronts agree on.
+                claim(document, name, &other) >= own_claim
+            };
+            // It rejects the name if it is another member, or serves another cluster.
+            if is_other_better
+                && there
+                    .call(ring.epoch(), ring.adoption_for(name))
+                    .await?
+                    .rejected
+                    .is_none()
+            {
+                *lock(&self.confirmed) = None;
+                self.newest.drop_override(&self.backend);
+                let reason = format!("it is not {name}, which is at {}", stored.url);
+                return Err(RingCallError::Refused(reason));
+            }
+        }
+        *lock(&self.confirmed) = confirmed;
+        Ok(())
+    }
+}
+
+/// The node's generation, if the document remembers it under this name, or it was admitted or filled since the document's peers were noted.
+fn claim(document: &Document, name: &str, reply: &RingReply) -> Option<u64> {
+    let status = &reply.status;
+    let is_known = match document
+        .peers
+        .iter()
+        .find(|peer| peer.incarnation == status.incarnation)
+    {
+        Some(peer) => *peer.name == *name,
+        None => reply.document.as_ref().is_some_and(|own| {
+            let is_recent = own.number >= document.number || own.peers == document.peers;
+            status.generation > 0 && own.cluster == document.cluster && is_recent
+        }),
+    };
+    is_known.then_some(status.generation)
+}
+
+fn number_of(reply: &RingReply) -> u64 {
+    reply.document.as_ref().map_or(1, |document| document.number)
+}
