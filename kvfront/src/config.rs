@@ -11,7 +11,7 @@ use service::settings::{CommonArgs, SettingError, at_least_one, positive, switch
 use service::traces::TraceArgs;
 
 use crate::etcd_config::EtcdArgs;
-use crate::ring::{Backend, RingError};
+use crate::ring::{Backend, Ring, RingError};
 
 /// The largest `MAX_VALUE_BYTES`: a batch or page with a few such values still fits every limit on the way.
 const MAX_VALUE_BYTES_MAX: usize = 4 << 20;
@@ -136,6 +136,14 @@ impl Config {
     /// `BACKENDS` cannot be used.
     pub fn nodes(&self) -> Result<Vec<Backend>, RingError> {
         Backend::parse_list(&Backend::with_plain_scheme(&self.backends, self.has_tls()))
+    }
+
+    /// The ring that these settings describe: that of document 1.
+    ///
+    /// # Errors
+    /// `BACKENDS` or `RF` cannot be used.
+    pub fn ring(&self) -> Result<Ring, RingError> {
+        Ring::new(self.nodes()?, self.rf)
     }
 
     pub(crate) fn later_nodes(&self) -> Result<Vec<Backend>, RingError> {

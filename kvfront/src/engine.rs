@@ -7,7 +7,9 @@ use http_client::Credentials;
 use kv_api::ExportPage;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use register::Key;
 use register::proposer::Limits;
+use register::proposer::Outcome;
 use service::Tasks;
 use service::clock::system_clock;
 use service::metrics::Metrics;
@@ -144,6 +146,18 @@ impl Engine {
                     .collect()
                     .await
             }
+        }
+    }
+
+    /// The answer in an outcome. An error names the silent nodes as the newest ring ranks them.
+    pub(crate) fn answer(&self, outcome: Outcome, key: &Key) -> Result<RegisterAnswer, OpError> {
+        match self {
+            Self::Nodes { fronts, .. } => {
+                let front = fronts.current();
+                let names = &front.ring.preference(key).names;
+                RegisterAnswer::named(outcome, |rank| names.get(rank).map(ToString::to_string))
+            }
+            Self::Etcd(etcd) => etcd.answer(outcome),
         }
     }
 

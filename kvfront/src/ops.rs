@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use kv_api::{CasAnswer, CasRequest, DeleteQuery, LockAnswer, Operation, PutAnswer, PutBody, RequestName, Version};
 use register::change::{Command, ExactJson, Expect, Precondition};
-use register::proposer::Consistency;
+use register::proposer::{Consistency, Outcome};
 use register::{Ballot, Key};
 
-use crate::answers::{Found, OpAnswer, OpError, RegisterAnswer};
+use crate::answers::{Found, OpAnswer, OpError};
 use crate::engine::Engine;
 use crate::front::{ClientRequest, KeyCommand};
 
@@ -173,8 +173,11 @@ impl Ops {
     }
 
     /// The answer to an operation of a batch, as its own call would give it.
-    pub(crate) fn answer_in_batch(&self, op: &Operation, answer: RegisterAnswer) -> Result<OpAnswer, OpError> {
-        answer.for_op(op, self.engine.rf())
+    ///
+    /// # Errors
+    /// Those of its own call.
+    pub fn answer_in_batch(&self, op: &Operation, key: &Key, outcome: Outcome) -> Result<OpAnswer, OpError> {
+        self.engine.answer(outcome, key)?.for_op(op, self.engine.rf())
     }
 
     /// Runs one operation of a batch by itself.
@@ -183,7 +186,7 @@ impl Ops {
     /// Those of its own call.
     pub async fn run_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<OpAnswer, OpError> {
         let command = self.command_in_batch(op, attempt)?;
-        self.answer_in_batch(op, self.engine.run(command).await?)
+        self.engine.run(command).await?.for_op(op, self.engine.rf())
     }
 
     /// Extends a lock that `token` still holds.

@@ -124,7 +124,7 @@ async fn run_grouped(all: &Ops, ops: &[Op], groups: Vec<Vec<usize>>) -> Vec<OpRe
         .collect::<Vec<_>>();
     let (outcomes, several) = tokio::join!(single, several);
     for (index, outcome) in places.into_iter().zip(outcomes) {
-        results[index] = Some(outcome.and_then(|outcome| all.answer_in_batch(&ops[index].0, outcome)));
+        results[index] = Some(outcome.and_then(|answer| answer.for_op(&ops[index].0, all.engine.rf())));
     }
     for (index, result) in several.into_iter().flatten() {
         results[index] = Some(result);

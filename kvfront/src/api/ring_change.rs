@@ -5,25 +5,32 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use kv_api::{ChangeEnd, RingBody, RingNode, RingStatus};
 use kv_http::NoBody;
 use register::ring::{Obstacle, Stage};
 use service::http::{ApiError, Json, Warnings, detached};
+use tokio::time::timeout;
 
 use super::errors::{RETRY_AFTER_SEC, not_started};
 use super::state::Api;
 use crate::change::{Progress, Rejection, request, role};
 use crate::front::Front;
 use crate::fronts::Fronts;
-use crate::ring::Backend;
+use crate::ring::{Backend, quorum_of};
 
 /// How long the response waits for the first answer of a new node, so that it does not show the node as down.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long the response waits for the members to store a settled document.
+const STORE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Why the nodes that have left are still needed.
+const NOT_STORED: &str = "most members have not stored the new ring yet; keep the nodes that have left running";
+
 type Accepted = (StatusCode, Json<RingStatus>);
 
 pub(super) async fn show(State(api): State<Api>) -> Result<Json<RingStatus>, ApiError> {
-    Ok(Json(current_status(&api)?))
+    Ok(Json(current_status(&api).await?))
 }
 
 pub(super) async fn begin(
@@ -81,7 +88,7 @@ where
     .await?;
     let front = api.nodes()?.0.current();
     front.transport.until_tried(FIRST_ANSWER_TIMEOUT).await;
-    Ok((StatusCode::ACCEPTED, Json(current_status(&api)?)))
+    Ok((StatusCode::ACCEPTED, Json(current_status(&api).await?)))
 }
 
 impl From<Rejection> for ApiError {
@@ -106,10 +113,24 @@ impl From<Rejection> for ApiError {
     }
 }
 
-fn current_status(api: &Api) -> Result<RingStatus, ApiError> {
+async fn current_status(api: &Api) -> Result<RingStatus, ApiError> {
     let (fronts, upkeep) = api.nodes()?;
     let front = fronts.current();
+    if needs_left_nodes(&front) {
+        let tell = |node| front.transport.tell_ring(node);
+        let mut told: FuturesUnordered<_> = (0..front.transport.len()).map(tell).collect();
+        let until_stored = async { while needs_left_nodes(&front) && told.next().await.is_some() {} };
+        let _ = timeout(STORE_TIMEOUT, until_stored).await;
+    }
     Ok(status(&front, upkeep.progress(&front)))
+}
+
+/// Until the members have stored a settled document, only the nodes that have left may know that it was chosen.
+fn needs_left_nodes(front: &Front) -> bool {
+    let (document, nodes) = (front.ring.document(), front.transport.len());
+    let reports = (0..nodes).filter_map(|node| front.transport.ring_report(node));
+    let stored = reports.filter(|report| report.reply.status.epoch == Some(document.epoch));
+    document.stage() == Stage::Settled && !document.left.is_empty() && stored.count() < quorum_of(nodes)
 }
 
 /// The ring of this front, and the progress under its document.
@@ -133,6 +154,7 @@ pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
             next_share: next_homes.as_deref().map(|homes| share(homes, node)),
         }
     };
+    let needs_left = needs_left_nodes(front);
     RingStatus {
         number: document.number,
         phase: document.stage().into(),
@@ -142,8 +164,8 @@ pub(super) fn status(front: &Front, progress: Progress) -> RingStatus {
         keys_copied: progress.keys_copied,
         keys_left: progress.keys_left,
         seconds_left: progress.seconds_left,
-        waiting_for: progress.waiting_for,
-        tidying: progress.tidying,
+        waiting_for: needs_left.then(|| NOT_STORED.to_owned()).or(progress.waiting_for),
+        tidying: progress.tidying || needs_left,
         phases: progress.phases,
         last_change: match document.stage() {
             Stage::Settled if document.is_abandoned() => Some(ChangeEnd::Abandoned),

@@ -10,7 +10,7 @@ use register::message::RingReply;
 use register::ring::Document;
 use tokio::time::timeout;
 
-use super::connection::REQUEST_TIMEOUT;
+use super::connection::{PostError, REQUEST_TIMEOUT};
 use super::node::{Node, SUSPECT_AFTER};
 use super::queue::lock;
 use super::ring_call::{RingCallError, RingCaller};
@@ -26,12 +26,13 @@ pub(super) struct Confirmed {
 impl Node {
     /// The member of this name as a stored document has it, if that is at another URL.
     fn stored_elsewhere(&self, document: &Document) -> Option<Backend> {
-        let mut members = document.members().into_iter();
-        let member = members.find(|member| member.name == self.backend.name)?;
+        let name = &self.backend.name;
+        let in_next = document.next_ring().and_then(|next| next.member(name));
+        let member = in_next.or_else(|| document.ring.member(name))?;
         (document.number > 1 && member.url != self.backend.url).then(|| Backend::of(member))
     }
 
-    /// Whether the document gives another URL, which has not been compared with this one yet.
+    /// Whether the document gives another URL, and the node at this one has not taken its name yet.
     pub(super) fn is_unconfirmed(&self, document: &Document) -> bool {
         self.stored_elsewhere(document).is_some_and(|stored| {
             let confirmed = lock(&self.confirmed);
@@ -39,12 +40,12 @@ impl Node {
         })
     }
 
-    /// `Ok` if this node may be told the document under its name. If the name belongs to the node at the document's URL, that URL is used
-    /// from now on.
-    pub(super) async fn confirm_name(&self, ring: &Ring) -> Result<(), RingCallError> {
+    /// `Ok` if this node may be told the document under its name, with what is confirmed once it accepts. If the name belongs to the node
+    /// at the document's URL, that URL is used from now on.
+    pub(super) async fn confirm_name(&self, ring: &Ring) -> Result<Option<Confirmed>, RingCallError> {
         let (document, name) = (ring.document(), &*self.backend.name);
         let Some(stored) = self.stored_elsewhere(document) else {
-            return Ok(());
+            return Ok(None);
         };
         let caller =
             |backend: &Backend| RingCaller::new(backend.clone(), self.credentials.clone(), Arc::clone(&self.clocks));
@@ -57,7 +58,7 @@ impl Node {
             instead_of: Arc::clone(&stored.url),
         });
         if *lock(&self.confirmed) == confirmed {
-            return Ok(());
+            return Ok(confirmed);
         }
         let own_claim = claim(document, name, &own);
         // Operations may be waiting for a known node, and this kvfront may have no route to the document's URL.
@@ -84,8 +85,20 @@ impl Node {
                 return Err(RingCallError::Refused(reason));
             }
         }
-        *lock(&self.confirmed) = confirmed;
-        Ok(())
+        Ok(confirmed)
+    }
+
+    /// `Ok` if messages may be sent. Another node of this cluster would take them, count twice in a quorum, and look like a lost disk.
+    pub(super) async fn check_identity(&self) -> Result<(), PostError> {
+        if self.ring_calls.rejection().is_none() {
+            let ring = self.newest.get();
+            if self.is_unconfirmed(ring.document()) {
+                // Boxed: it is rare, and the future of every message would be larger for it.
+                let reply = Box::pin(self.ask_ring(&ring, true)).await;
+                reply.map_err(|error| PostError::unsent(error.to_string()))?;
+            }
+        }
+        self.ring_calls.rejection().map(PostError::refused).map_or(Ok(()), Err)
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::connection::{Connection, PostError, REQUEST_TIMEOUT, connected};
 use super::health::{Health, News, SelfReport, clock_refusal_ms};
 use super::identity::Confirmed;
-use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue};
+use super::queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Queue, lock};
 use super::refusal::{REFUSED_CLOCK, Refusal, is_ring_refusal};
 use super::ring_call::{RingCallError, RingCaller};
 use crate::clocks::Clocks;
@@ -162,10 +162,7 @@ impl Node {
         body: Bytes,
         timeouts: Timeouts,
     ) -> Result<Bytes, PostError> {
-        // It may be another node of this cluster. That one would take the message, and count twice in a quorum.
-        if let Some(rejection) = self.ring_calls.rejection() {
-            return Err(PostError::refused(rejection));
-        }
+        self.check_identity().await?;
         let mut repeats = 0;
         loop {
             let (status, answer) = self.post_connected(slot, path, body.clone(), timeouts).await?;
@@ -204,11 +201,12 @@ impl Node {
     /// Asks the node for its document, and takes that if it is newer. With `tell`, the node gets that of `ring` first.
     pub(super) async fn ask_ring(&self, ring: &Ring, tell: bool) -> Result<RingReply, RingCallError> {
         let adoption = tell.then(|| ring.adoption_for(&self.backend.name)).flatten();
-        if adoption.is_some() {
-            self.confirm_name(ring).await?;
-        }
+        let confirmed = if tell { self.confirm_name(ring).await? } else { None };
         let before = self.ring_calls.rejection();
         let reply = self.ring_calls.call(ring.epoch(), adoption).await?;
+        if confirmed.is_some() && reply.rejected.is_none() {
+            *lock(&self.confirmed) = confirmed;
+        }
         if let Some(document) = &reply.document {
             let has_voted = self.health.commit_shown(reply.status.incarnation).is_some();
             self.newest.hear(document, has_voted);

@@ -43,7 +43,7 @@ async fn ask(front: &Front, node: usize) -> Option<NodeStatus> {
     let has_document =
         |status: &NodeStatus| front.ring.document().number == 1 || status.epoch == Some(front.ring.epoch());
     let first = status().await?;
-    if has_document(&first) && !front.transport.must_be_told(node) {
+    if has_document(&first) {
         return Some(first);
     }
     front.transport.tell_ring(node).await.ok()?;

@@ -52,6 +52,19 @@ async fn a_removed_node_does_not_get_its_name_back_from_its_successor() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn swapped_urls_do_not_make_a_node_look_lost() {
+    let nodes = changed(1).await;
+    for _ in 0..3 {
+        let stale = front_on([0, 2, 1].map(|node| nodes.url(node))).await;
+        until_kv2(&stale, "the ring's URL is used", |kv2| kv2["url"] == nodes.url(2)).await;
+        stale.put("k", json!(2)).await;
+    }
+    for store in &nodes.stores[..3] {
+        assert_eq!(store.ring_reply().await.status.generation, 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_node_at_a_new_url_is_filled() {
     let mut nodes = changed(1).await;
     nodes.stores[2].stop().await;
