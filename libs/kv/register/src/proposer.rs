@@ -131,6 +131,12 @@ pub struct Members {
 }
 
 impl Members {
+    /// A majority of the list. With two lists, so many nodes may not be enough: see [`Lists::is_quorum`].
+    #[must_use]
+    pub fn quorum(&self) -> usize {
+        self.lists.fewest_for_quorum()
+    }
+
     /// The first home that is believed not to answer.
     fn suspected_home(&self) -> Option<usize> {
         let mut homes = self.suspected.iter().take(self.lists.homes());
