@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use kv_api::NodeRole;
+use register::Standing;
 use tokio::time::Instant;
 
 use super::batches::{Batches, Tally};
@@ -105,8 +106,15 @@ fn obstacle(driving: &Driving, present: &Present, absences: &Absences) -> Option
     if nodes.clone().any(is_awaited) {
         let awaited = front.describe_nodes(is_awaited);
         let is_foreign = |node| role(ring, node) == NodeRole::Joining && front.transport.has_rejected(node);
+        let is_filling = |node| matches!(front.transport.status(node).0.standing, Some(Standing::Filling { .. }));
+        let has_lost_disk = |node| role(ring, node) == NodeRole::Joining && is_filling(node);
+        let is_down = |node| ring.is_in_settled(node) && front.transport.is_suspected(node);
         return Some(if (0..front.transport.len()).any(is_foreign) {
             format!("{awaited}; this new node cannot join, so abandon the change")
+        } else if (0..front.transport.len()).any(has_lost_disk) && (0..front.transport.len()).any(is_down) {
+            format!(
+                "{awaited}; a refill needs all old nodes: start the one that is down, or abandon the change and begin it again"
+            )
         } else {
             awaited
         });
@@ -137,7 +145,7 @@ fn density(driving: &Driving) -> Density {
     let voting = |node| {
         driving
             .reply_of(node)
-            .filter(|reply| reply.status.standing == register::Standing::Voting)
+            .filter(|reply| reply.status.standing == Standing::Voting)
     };
     Density::of(&driving.front.ring, |node| Some(voting(node)?.records))
 }
