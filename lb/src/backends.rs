@@ -370,17 +370,17 @@ impl Backends {
             return;
         }
         tracing::info!(gateways = ?addrs, "gateway addresses changed");
+        // One reading, so that gateways that come together begin with the same cost.
+        let now = Instant::now();
         let new: Arc<[Arc<Backend>]> = addrs
             .iter()
             .map(|addr| {
-                old.iter().find(|backend| backend.addr == *addr).map_or_else(
-                    || Backend::new(*addr, self.ms(Instant::now()), &self.metrics),
-                    Arc::clone,
-                )
+                old.iter()
+                    .find(|backend| backend.addr == *addr)
+                    .map_or_else(|| Backend::new(*addr, self.ms(now), &self.metrics), Arc::clone)
             })
             .collect();
         // With fewer gateways, fewer may be left out. The next health checks decide which.
-        let now = Instant::now();
         while let Some(out) = new.iter().find(|backend| backend.health.is_put_out())
             && !is_half(
                 new.iter().filter(|backend| !backend.health.is_left_out()).count(),
