@@ -9,6 +9,7 @@
 //! The doc comments of types that derive `JsonSchema` are the descriptions in `docs/openapi.json`.
 
 pub mod chargers;
+pub mod city;
 mod class;
 pub mod delivery;
 pub mod drone;

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::city::{CHARGERS_MAX, Charger, CityError, NAME_MAX_CHARS, Outline};
 use crate::geo::{AT_CHARGE_DEG, Bounds, Point};
 use crate::no_fly::{NO_FLY_MAX, NoFly, NoFlyError, NoFlyZone};
 use crate::way::Way;
@@ -42,7 +43,7 @@ pub struct Zone {
     pub col: u32,
     /// The cell.
     pub bounds: Bounds,
-    /// The charge point: the centre of the cell.
+    /// The charge point: the centre of the cell, or the nearest of the city's `chargers`.
     pub charge: Point,
     /// Names of the cells above, below, left and right, as far as they exist.
     pub neighbors: Vec<String>,
@@ -52,7 +53,11 @@ pub struct Zone {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Zones")]
 pub struct ZonesConfig {
-    /// The served area.
+    /// The name of the city; absent if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(max = NAME_MAX_CHARS), example = "Bern")]
+    pub name: Option<String>,
+    /// The served area, or the rectangle around `area`.
     pub bounds: Bounds,
     /// Number of rows.
     pub rows: u32,
@@ -62,6 +67,13 @@ pub struct ZonesConfig {
     pub zones: Vec<Zone>,
     /// The `neighbors` of each zone, by its name.
     pub adjacency: BTreeMap<String, Vec<String>>,
+    /// The served area; absent if that is all of `bounds`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub area: Vec<Outline>,
+    /// Where drones charge; absent if they do at the `charge` of each zone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = CHARGERS_MAX))]
+    pub chargers: Vec<Charger>,
     /// Areas that drones fly around; absent when there are none.
     #[serde(default, skip_serializing_if = "NoFly::is_empty")]
     #[schemars(with = "Vec<NoFlyZone>", length(max = NO_FLY_MAX))]
@@ -115,6 +127,9 @@ pub enum ZonesError {
         /// Column stated.
         col: u32,
     },
+    /// The name, the area or a charger.
+    #[error(transparent)]
+    City(#[from] CityError),
     /// A no-fly zone outside the served area.
     #[error(transparent)]
     NoFly(#[from] NoFlyError),
@@ -192,11 +207,14 @@ impl ZonesConfig {
             .map(|zone| (zone.name.clone(), zone.neighbors.clone()))
             .collect();
         Ok(Self {
+            name: None,
             bounds,
             rows,
             cols,
             zones,
             adjacency,
+            area: Vec::new(),
+            chargers: Vec::new(),
             no_fly: NoFly::default(),
         })
     }
@@ -215,7 +233,7 @@ impl ZonesConfig {
     /// Checks a configuration that was read rather than built: the other functions here rely on it.
     ///
     /// # Errors
-    /// Says which part does not fit; the caller then builds a fresh grid instead.
+    /// Says which part does not fit.
     pub fn check(&self) -> Result<(), ZonesError> {
         check_side("rows", self.rows)?;
         check_side("cols", self.cols)?;
@@ -241,6 +259,7 @@ impl ZonesConfig {
                 });
             }
         }
+        self.check_city()?;
         self.check_chargers()
     }
 
@@ -256,6 +275,15 @@ impl ZonesConfig {
             }
         }
         Ok(())
+    }
+
+    /// The same city with only the no-fly zones that drones must avoid at `now`, Unix seconds: see [`NoFly::in_force`].
+    #[must_use]
+    pub fn in_force(&self, now: f64) -> Self {
+        Self {
+            no_fly: self.no_fly.in_force(now),
+            ..self.clone()
+        }
     }
 
     /// The shortest way from `from` to `to` that keeps out of the no-fly zones: see [`crate::no_fly`].
@@ -315,27 +343,25 @@ impl ZonesConfig {
     #[must_use]
     pub fn nearest_charge(&self, point: Point) -> Option<(Point, f64)> {
         let (index, km) = self.nearest_zone(point)?;
-        Some((self.zones.get(index)?.charge, km))
+        Some((self.charge_point(index)?, km))
     }
 
-    /// The zone whose charge point is nearest to `point` by the way there, as an index, and the length of that in kilometres; the first of
+    /// The charge point nearest to `point` by the way there, as an index of [`charge_points`](Self::charge_points), and the length of that in kilometres; the first of
     /// equally near ones. `None` only for a grid without zones.
     #[must_use]
     pub fn nearest_zone(&self, point: Point) -> Option<(usize, f64)> {
-        let straight_km = |zone: &Zone| point.distance_km(zone.charge);
-        let straight = self.zones.iter().map(straight_km).enumerate();
+        let straight = self.charge_points().map(|charge| point.distance_km(charge)).enumerate();
         let nearest = straight.min_by(|a, b| a.1.total_cmp(&b.1))?;
         if self.no_fly.is_empty() {
             return Some(nearest);
         }
-        let way_km = |index: usize| self.way_km(point, self.zones[index].charge);
-        let mut best = (nearest.0, way_km(nearest.0));
-        for (index, zone) in self.zones.iter().enumerate() {
+        let mut best = (nearest.0, self.way_km(point, self.charge_point(nearest.0)?));
+        for (index, charge) in self.charge_points().enumerate() {
             // No way is shorter than the straight one.
-            if index == nearest.0 || straight_km(zone) > best.1 {
+            if index == nearest.0 || point.distance_km(charge) > best.1 {
                 continue;
             }
-            let km = way_km(index);
+            let km = self.way_km(point, charge);
             if km < best.1 || (km <= best.1 && index < best.0) {
                 best = (index, km);
             }

@@ -14,6 +14,7 @@
 #[cfg(feature = "args")]
 mod args;
 mod geometry;
+mod validity;
 mod visibility;
 
 use std::str::FromStr;
@@ -27,6 +28,7 @@ use crate::way::Way;
 #[cfg(feature = "args")]
 pub use args::NoFlyArgs;
 use geometry::{Polygon, Xy, apart_km};
+pub use validity::{Period, Weekday, WeeklyWindow};
 use visibility::{Graph, Map};
 
 /// Most zones.
@@ -41,12 +43,42 @@ pub const CORNERS_MAX: usize = 256;
 /// Least length of an edge, least distance between zones, and between parts of one that do not meet: a metre, in km.
 pub const APART_KM: f64 = 0.001;
 
+/// A zone is avoided this many seconds before it applies, so that no flight is under way there when it begins.
+pub const LEAD_SEC: f64 = 1_800.0;
+
 /// A polygon that no drone flies over.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NoFlyZone {
+    /// Its name, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub name: Option<String>,
     /// Its corners in order, in either direction, the first one not repeated at the end.
     #[schemars(length(min = 3, max = VERTICES_MAX))]
     pub vertices: Vec<Point>,
+    /// Places inside it that do not belong to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holes: Vec<Vec<Point>>,
+    /// When it applies; absent means always.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub valid: Vec<Period>,
+}
+
+impl NoFlyZone {
+    /// A zone without a name or holes, which always applies.
+    #[must_use]
+    pub fn new(vertices: Vec<Point>) -> Self {
+        Self {
+            vertices,
+            ..Self::default()
+        }
+    }
+
+    /// Whether it applies at some moment from `begin` to `end`, Unix seconds.
+    #[must_use]
+    pub fn applies(&self, begin: f64, end: f64) -> bool {
+        self.valid.is_empty() || self.valid.iter().any(|period| period.meets(begin, end))
+    }
 }
 
 /// Checked zones. Cheap to clone; equal when the zones are.
@@ -212,7 +244,7 @@ impl NoFly {
     /// # Errors
     /// [`NoFlyError::Exchanged`], the first such vertex.
     pub fn check_exchanged(&self, area: &Bounds) -> Result<(), NoFlyError> {
-        for (zone, NoFlyZone { vertices }) in self.zones().iter().enumerate() {
+        for (zone, NoFlyZone { vertices, .. }) in self.zones().iter().enumerate() {
             if let Some(vertex) = vertices.iter().position(|at| area.contains_exchanged(*at)) {
                 let at = vertices[vertex];
                 return Err(NoFlyError::Exchanged { zone, vertex, at });
@@ -242,6 +274,13 @@ impl NoFly {
             Some(zone) => Err(NoFlyError::Outside { zone, area: *area }),
             None => Ok(()),
         }
+    }
+
+    /// The zones that drones must avoid at `now`, Unix seconds: those that apply then, or within [`LEAD_SEC`].
+    #[must_use]
+    pub fn in_force(&self, now: f64) -> Self {
+        let applying = self.zones().iter().filter(|zone| zone.applies(now, now + LEAD_SEC));
+        Self::new(applying.cloned().collect()).unwrap_or_else(|_| self.clone())
     }
 
     /// True when there are no zones.
@@ -460,9 +499,7 @@ impl FromStr for NoFly {
                     got: text.chars().take(40).collect(),
                 })
             });
-            Ok(NoFlyZone {
-                vertices: vertices.collect::<Result<_, _>>()?,
-            })
+            Ok(NoFlyZone::new(vertices.collect::<Result<_, _>>()?))
         });
         Self::new(zones.collect::<Result<_, _>>()?)
     }

@@ -16,6 +16,9 @@ const TOLERANCE_KM: f64 = 2e-6;
 
 fn zone(places: &[(f64, f64)]) -> NoFlyZone {
     NoFlyZone {
+        name: None,
+        holes: Vec::new(),
+        valid: Vec::new(),
         vertices: places.iter().map(|(lat, lon)| Point::new(*lat, *lon)).collect(),
     }
 }
@@ -68,7 +71,7 @@ fn stars() -> impl Strategy<Value = NoFly> {
             if is_turned {
                 vertices.reverse();
             }
-            NoFlyZone { vertices }
+            NoFlyZone::new(vertices)
         };
         let given = (0_u32..).zip(stars).filter_map(|(cell, star)| Some((cell, star?)));
         NoFly::new(given.map(zone).collect()).ok()
@@ -156,6 +159,9 @@ fn rounds(side: u32, corners: u32) -> NoFly {
             Point::new(lat + reach * angle.sin(), lon + 1.3 * reach * angle.cos())
         };
         NoFlyZone {
+            name: None,
+            holes: Vec::new(),
+            valid: Vec::new(),
             vertices: (0..corners).map(corner).collect(),
         }
     };
@@ -352,6 +358,9 @@ fn at_180(place: Point) -> Point {
 fn ways_are_the_same_across_longitude_180() {
     for rome in [square(), cup(), rounds(3, 8)] {
         let moved = rome.zones().iter().map(|zone| NoFlyZone {
+            name: None,
+            holes: Vec::new(),
+            valid: Vec::new(),
             vertices: zone.vertices.iter().copied().map(at_180).collect(),
         });
         let moved = NoFly::new(moved.collect()).unwrap();
@@ -395,6 +404,9 @@ fn zones_are_limited() {
         Err(NoFlyError::Count(NO_FLY_MAX + 1))
     );
     let round = |index: usize, corners: usize| NoFlyZone {
+        name: None,
+        holes: Vec::new(),
+        valid: Vec::new(),
         vertices: (0..u32::try_from(corners).unwrap())
             .map(|corner| {
                 let angle = f64::from(corner) / f64::from(u32::try_from(corners).unwrap()) * TAU;
@@ -607,7 +619,7 @@ proptest! {
         text in "[0-9., ;-]{0,60}", places in prop::collection::vec(place(), 0..12),
     ) {
         drop(text.parse::<NoFly>());
-        if let Ok(zones) = NoFly::new(vec![NoFlyZone { vertices: places.clone() }]) {
+        if let Ok(zones) = NoFly::new(vec![NoFlyZone::new(places.clone())]) {
             prop_assert!(zones.way_km(Point::new(41.8, 12.37), Point::new(41.98, 12.60)).is_finite());
             prop_assert!(places.windows(2).all(|pair| pair[0].distance_km(pair[1]) > APART_KM / 2.0));
         }

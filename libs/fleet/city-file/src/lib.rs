@@ -1,0 +1,1 @@
+//! Reads a city from GeoJSON, ED-269 and ED-318 files, without I/O.

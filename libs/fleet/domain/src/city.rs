@@ -1,0 +1,282 @@
+//! A city of one's own: its area, its chargers and its no-fly zones, from which the grid of [`ZonesConfig`] follows.
+
+use geo::coordinate_position::{CoordPos, coord_pos_relative_to_ring};
+use geo::{Coord, LineString};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::chargers::MAX_CHARGER_SLOTS;
+use crate::geo::{AT_CHARGE_DEG, Bounds, Point, lon_near};
+use crate::no_fly::NoFly;
+use crate::zones::{ZonesConfig, ZonesError};
+
+/// Most chargers of a city: the nearest one is looked for often.
+pub const CHARGERS_MAX: usize = 1_024;
+
+/// Most corners of a city's area: each order is tested against all of them.
+pub const AREA_CORNERS_MAX: usize = 100_000;
+
+/// Longest name of a city or a charger, in characters.
+pub const NAME_MAX_CHARS: usize = 200;
+
+/// A place where drones charge.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Charger {
+    /// Its name, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(max = NAME_MAX_CHARS))]
+    pub name: Option<String>,
+    /// Where it is.
+    pub pos: Point,
+    /// How many drones charge at a time; 0 means any number, and absent means `CHARGER_SLOTS`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32", range(max = MAX_CHARGER_SLOTS))]
+    pub slots: Option<u32>,
+}
+
+/// One connected part of a city's area.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Outline {
+    /// Its corners in order, in either direction.
+    pub vertices: Vec<Point>,
+    /// Places inside it that are not served.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holes: Vec<Vec<Point>>,
+}
+
+/// What a team says of its city.
+#[derive(Debug, Clone, PartialEq)]
+pub struct City {
+    /// Its name, for people.
+    pub name: Option<String>,
+    /// The rectangle around the area: see [`bounds_of`].
+    pub bounds: Bounds,
+    /// The served area; empty if that is the whole rectangle.
+    pub area: Vec<Outline>,
+    /// Its chargers; empty for one in the middle of each cell of the grid.
+    pub chargers: Vec<Charger>,
+    /// Its no-fly zones.
+    pub no_fly: NoFly,
+}
+
+/// Why the name, the area or the chargers of a city cannot be used.
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+pub enum CityError {
+    /// A name above [`NAME_MAX_CHARS`].
+    #[error("{field} has {chars} characters; expected at most {NAME_MAX_CHARS}")]
+    Name {
+        /// Its path.
+        field: String,
+        /// Its length.
+        chars: usize,
+    },
+    /// More than [`CHARGERS_MAX`] chargers.
+    #[error("chargers has {0} entries; expected at most {CHARGERS_MAX}")]
+    Chargers(usize),
+    /// More than [`AREA_CORNERS_MAX`] corners.
+    #[error("area has {0} corners; expected at most {AREA_CORNERS_MAX}")]
+    Corners(usize),
+    /// A ring that is none.
+    #[error(
+        "area[{0}] has a ring of fewer than 3 corners, or a corner that is not on the globe; expected polygons in degrees"
+    )]
+    Ring(usize),
+    /// A charger that is not on the globe, or whose latitude and longitude are exchanged.
+    #[error(
+        "chargers[{charger}].pos is lat {}, lon {}; expected the latitude as lat, in [-90, 90], and the longitude as lon, in [-180, 180]",
+        at.lat, at.lon
+    )]
+    Place {
+        /// Index of the charger.
+        charger: usize,
+        /// What was given.
+        at: Point,
+    },
+    /// Too many slots.
+    #[error("chargers[{charger}].slots is {slots}; expected 0 to {MAX_CHARGER_SLOTS}")]
+    Slots {
+        /// Index of the charger.
+        charger: usize,
+        /// What was given.
+        slots: u32,
+    },
+    /// Two chargers at one place.
+    #[error("chargers[{charger}] is at the place of chargers[{other}]; expected one charger with the slots of both")]
+    Twice {
+        /// Index of one charger.
+        charger: usize,
+        /// Index of the other one.
+        other: usize,
+    },
+    /// A no-fly zone where drones charge.
+    #[error(
+        "no_fly[{no_fly}] reaches chargers[{charger}] at lat {}, lon {}; expected it to keep {AT_CHARGE_DEG}° off on both axes",
+        at.lat, at.lon
+    )]
+    InZone {
+        /// Index of the no-fly zone.
+        no_fly: usize,
+        /// Index of the charger.
+        charger: usize,
+        /// Where that is.
+        at: Point,
+    },
+}
+
+impl City {
+    /// The city with a grid of `rows` × `cols` cells over it. The `charge` of each cell is the charger nearest to its middle, so that a drone
+    /// which knows only the grid finds real chargers.
+    ///
+    /// # Errors
+    /// [`ZonesError`], the first thing that does not fit.
+    pub fn with_grid(self, rows: u32, cols: u32) -> Result<ZonesConfig, ZonesError> {
+        let mut grid = ZonesConfig::build(self.bounds, rows, cols)?;
+        for zone in &mut grid.zones {
+            let places = self.chargers.iter().map(|charger| charger.pos);
+            let km = |place: &Point| place.distance_km(zone.charge);
+            zone.charge = places.min_by(|a, b| km(a).total_cmp(&km(b))).unwrap_or(zone.charge);
+        }
+        let city = ZonesConfig {
+            name: self.name,
+            area: self.area,
+            chargers: self.chargers,
+            no_fly: self.no_fly,
+            ..grid
+        };
+        city.check()?;
+        Ok(city)
+    }
+}
+
+/// The smallest rectangle around `area`, also across longitude 180°; `None` if it has no corners.
+#[must_use]
+pub fn bounds_of(area: &[Outline]) -> Option<Bounds> {
+    let mut corners = area.iter().flat_map(|outline| &outline.vertices);
+    let first = corners.next()?;
+    let mut bounds = Bounds {
+        lat_min: first.lat,
+        lat_max: first.lat,
+        lon_min: first.lon,
+        lon_max: first.lon,
+    };
+    for corner in corners {
+        let lon = lon_near(corner.lon, first.lon);
+        bounds.lat_min = bounds.lat_min.min(corner.lat);
+        bounds.lat_max = bounds.lat_max.max(corner.lat);
+        bounds.lon_min = bounds.lon_min.min(lon);
+        bounds.lon_max = bounds.lon_max.max(lon);
+    }
+    Some(bounds)
+}
+
+impl Outline {
+    fn rings(&self) -> impl Iterator<Item = &[Point]> {
+        std::iter::once(self.vertices.as_slice()).chain(self.holes.iter().map(Vec::as_slice))
+    }
+
+    /// Whether `point` is inside it, or on its edge.
+    fn contains(&self, point: Point) -> bool {
+        let Some(first) = self.vertices.first() else {
+            return false;
+        };
+        let coord = |at: &Point| Coord {
+            x: lon_near(at.lon, first.lon),
+            y: at.lat,
+        };
+        let position = |ring: &[Point]| {
+            let mut line: LineString = ring.iter().map(coord).collect();
+            line.close();
+            coord_pos_relative_to_ring(coord(&point), &line)
+        };
+        position(&self.vertices) != CoordPos::Outside
+            && self.holes.iter().all(|hole| position(hole) != CoordPos::Inside)
+    }
+}
+
+impl ZonesConfig {
+    /// Whether orders may begin and end at `point` as far as the area goes.
+    #[must_use]
+    pub fn serves(&self, point: Point) -> bool {
+        self.bounds.contains(point) && (self.area.is_empty() || self.area.iter().any(|outline| outline.contains(point)))
+    }
+
+    /// Where drones charge: at the `chargers`, or without any at the `charge` of each cell. A charge point is known by its index here.
+    pub fn charge_points(&self) -> impl ExactSizeIterator<Item = Point> + Clone + '_ {
+        let count = if self.chargers.is_empty() {
+            self.zones.len()
+        } else {
+            self.chargers.len()
+        };
+        (0..count).map(|index| {
+            self.chargers
+                .get(index)
+                .map_or_else(|| self.zones[index].charge, |charger| charger.pos)
+        })
+    }
+
+    /// The charge point `index` of [`charge_points`](Self::charge_points).
+    #[must_use]
+    pub fn charge_point(&self, index: usize) -> Option<Point> {
+        if self.chargers.is_empty() {
+            return self.zones.get(index).map(|zone| zone.charge);
+        }
+        self.chargers.get(index).map(|charger| charger.pos)
+    }
+
+    /// The slots of the charge point `index`, where the setting `CHARGER_SLOTS` is `default`. 0 means any number.
+    #[must_use]
+    pub fn slots_at(&self, index: usize, default: u32) -> u32 {
+        self.chargers
+            .get(index)
+            .and_then(|charger| charger.slots)
+            .unwrap_or(default)
+    }
+
+    /// Whether drones may have to queue anywhere, where the setting `CHARGER_SLOTS` is `default`.
+    #[must_use]
+    pub fn has_queues(&self, default: u32) -> bool {
+        (0..self.charge_points().len()).any(|index| self.slots_at(index, default) > 0)
+    }
+
+    pub(crate) fn check_city(&self) -> Result<(), CityError> {
+        check_name(self.name.as_deref(), || "name".to_owned())?;
+        let corners = self.area.iter().flat_map(Outline::rings).map(<[Point]>::len).sum();
+        if corners > AREA_CORNERS_MAX {
+            return Err(CityError::Corners(corners));
+        }
+        let is_ring = |ring: &[Point]| ring.len() >= 3 && ring.iter().all(|at| at.is_on_globe());
+        if let Some(index) = self.area.iter().position(|outline| !outline.rings().all(is_ring)) {
+            return Err(CityError::Ring(index));
+        }
+        if self.chargers.len() > CHARGERS_MAX {
+            return Err(CityError::Chargers(self.chargers.len()));
+        }
+        (0..self.chargers.len()).try_for_each(|index| self.check_charger(index))
+    }
+
+    fn check_charger(&self, charger: usize) -> Result<(), CityError> {
+        let Charger { name, pos: at, slots } = &self.chargers[charger];
+        let at = *at;
+        check_name(name.as_deref(), || format!("chargers[{charger}].name"))?;
+        if !at.is_on_globe() || self.bounds.contains_exchanged(at) {
+            return Err(CityError::Place { charger, at });
+        }
+        if let Some(slots) = slots.filter(|slots| *slots > MAX_CHARGER_SLOTS) {
+            return Err(CityError::Slots { charger, slots });
+        }
+        if let Some(other) = self.chargers[..charger].iter().position(|other| other.pos == at) {
+            return Err(CityError::Twice { charger, other });
+        }
+        match self.no_fly.zone_near_charge(at) {
+            Some(no_fly) => Err(CityError::InZone { no_fly, charger, at }),
+            None => Ok(()),
+        }
+    }
+}
+
+fn check_name(name: Option<&str>, field: impl FnOnce() -> String) -> Result<(), CityError> {
+    match name.map(|name| name.chars().count()) {
+        Some(chars) if chars > NAME_MAX_CHARS => Err(CityError::Name { field: field(), chars }),
+        _ => Ok(()),
+    }
+}
