@@ -1,10 +1,11 @@
-"""The browser for the tests that pytest runs."""
+"""The browser and the system for the tests that pytest runs."""
 
 from collections.abc import Iterator
 
 import pytest
 from checks import CHROMIUM_ARGUMENTS, chromium
 from playwright.sync_api import Browser, Page, expect, sync_playwright
+from small_system import System, running
 
 # Until the page shows something, on a busy machine.
 SHOWN_MS = 60_000
@@ -29,3 +30,11 @@ def page(browser: Browser) -> Iterator[Page]:
     yield opened
     opened.close()
     assert not errors
+
+
+@pytest.fixture(scope="module")
+def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[System]:
+    """One small system for all tests of a file, with the variables in the file's `SETTINGS`."""
+    name = request.module.__name__.removeprefix("test_")
+    with running(tmp_path_factory.mktemp(name), name, **getattr(request.module, "SETTINGS", {})) as started:
+        yield started

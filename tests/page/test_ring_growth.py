@@ -1,7 +1,6 @@
 """The ring of the one process grows and shrinks: from the page, across restarts, and by a kvstore outside it."""
 
 import contextlib
-import os
 import re
 import subprocess
 import urllib.error
@@ -14,6 +13,7 @@ import pytest
 from one_process import LOGS, PROGRAM, Checks, call, find_kv_port, find_lb, wait_for
 from people import serious_faults
 from playwright.sync_api import Page, expect
+from small_system import started
 from words import speaks_both
 
 FOURTH = "kvstore_d"
@@ -45,21 +45,6 @@ class System:
 
     def services(self) -> dict[str, Any]:
         return {service["name"]: service for service in call(f"{self.lb}/chaos")["services"]}
-
-
-@contextlib.contextmanager
-def started(command: list[str | Path], log: Path, settings: dict[str, str]) -> Iterator["subprocess.Popen[bytes]"]:
-    """A program that is killed at the end of the block."""
-    log.parent.mkdir(parents=True, exist_ok=True)
-    with log.open("wb") as output:
-        process = subprocess.Popen(
-            command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=os.environ | settings
-        )
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait()
 
 
 @contextlib.contextmanager
