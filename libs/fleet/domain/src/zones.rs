@@ -55,7 +55,7 @@ pub struct Zone {
 pub struct ZonesConfig {
     /// The name of the city; absent if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "String", length(max = NAME_MAX_CHARS), example = "Bern")]
+    #[schemars(with = "String", length(max = NAME_MAX_CHARS), example = &"Bern")]
     pub name: Option<String>,
     /// The served area, or the rectangle around `area`.
     pub bounds: Bounds,
