@@ -9,6 +9,8 @@ pub struct Way {
     bends: Vec<Point>,
     to: Point,
     km: f64,
+    /// False if the goal cannot be reached. `to` is then where the drone holds.
+    exists: bool,
 }
 
 impl Way {
@@ -26,15 +28,44 @@ impl Way {
             bends,
             to,
             km: 0.0,
+            exists: true,
         };
         way.km = way.pieces().map(|(from, to)| from.distance_km(to)).sum();
         way
     }
 
-    /// Its length, kilometres.
+    /// No way to the goal. A drone flies from `from` to `hold` and stays there. The two differ only if it must leave a zone.
+    #[must_use]
+    pub fn none(from: Point, hold: Point) -> Self {
+        Self {
+            exists: false,
+            ..Self::straight(from, hold)
+        }
+    }
+
+    /// Whether it reaches its goal. False where no-fly zones enclose one end.
+    #[must_use]
+    pub fn exists(&self) -> bool {
+        self.exists
+    }
+
+    /// Its length, kilometres; infinite if it does not [exist](Self::exists).
     #[must_use]
     pub fn km(&self) -> f64 {
+        if self.exists { self.km } else { f64::INFINITY }
+    }
+
+    /// The length of its [pieces](Self::pieces), kilometres. Unlike [`km`](Self::km) it is always finite.
+    #[must_use]
+    pub fn flown_km(&self) -> f64 {
         self.km
+    }
+
+    /// The places to fly to, in order: the bends, then the goal. If the way does not exist, only the exit from a zone, or nothing.
+    #[must_use]
+    pub fn waypoints(&self) -> Vec<Point> {
+        let end = (self.exists || self.to != self.from).then_some(self.to);
+        self.bends.iter().copied().chain(end).collect()
     }
 
     /// Where it turns, in the order in which it is flown.

@@ -5,11 +5,13 @@
 
 use std::ops::{Add, Mul, Sub};
 
-use super::VERTICES_MAX;
 use crate::geo::{Plane, Point};
 
 /// How deep in a zone still counts as its edge: a millimetre.
 pub(super) const EPS_KM: f64 = 1e-6;
+
+/// Most corners of a [`Polygon`].
+pub(super) const POLYGON_MAX: usize = 64;
 
 /// A place on the map, or the way between two, km.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -52,6 +54,10 @@ impl Mul<f64> for Xy {
 }
 
 impl Xy {
+    pub(super) const fn new(x: f64, y: f64) -> Self {
+        Self { x, y }
+    }
+
     pub(super) fn of(plane: &Plane, point: Point) -> Self {
         let (x, y) = plane.km(point);
         Self { x, y }
@@ -111,7 +117,7 @@ pub(super) struct Polygon {
 }
 
 impl Polygon {
-    /// The polygon of these corners, at most [`VERTICES_MAX`], in whichever direction they run.
+    /// The polygon of these corners, at most [`POLYGON_MAX`], in whichever direction they run.
     pub(super) fn new(plane: &Plane, vertices: &[Point]) -> Self {
         let mut points = vertices.to_vec();
         let mut corners: Vec<Xy> = points.iter().map(|at| Xy::of(plane, *at)).collect();
@@ -199,7 +205,7 @@ impl Polygon {
         if along.cross(middle - a).abs() - reach >= -EPS_KM * length {
             return false;
         }
-        let mut sides = [0.0; VERTICES_MAX];
+        let mut sides = [0.0; POLYGON_MAX];
         let sides = &mut sides[..self.corners.len()];
         let (mut least, mut most) = (f64::INFINITY, f64::NEG_INFINITY);
         for (side_km, corner) in sides.iter_mut().zip(&self.corners) {
@@ -217,7 +223,7 @@ impl Polygon {
     /// it, in km.
     fn goes_inside(&self, (a, along): (Xy, Xy), sides: &[f64]) -> bool {
         // Where the way meets the edge it may change between in and out; between two such places it does not. An edge is met once, or at both ends.
-        let mut cuts = [0.0; 2 + 2 * VERTICES_MAX];
+        let mut cuts = [0.0; 2 + 2 * POLYGON_MAX];
         cuts[1] = 1.0;
         let mut count = 2;
         let mut cut = |at: Xy| {
@@ -243,7 +249,8 @@ impl Polygon {
     }
 }
 
-fn edges(corners: &[Xy]) -> impl Iterator<Item = (Xy, Xy)> + '_ {
+/// The edges of a ring, each from one corner to the next.
+pub(super) fn edges(corners: &[Xy]) -> impl Iterator<Item = (Xy, Xy)> + '_ {
     let next = corners.iter().cycle().skip(1);
     corners.iter().copied().zip(next.copied())
 }

@@ -1,5 +1,8 @@
 //! Ways compared with those found by brute force, and with what every way must keep.
 
+mod geozones;
+mod times;
+
 use std::f64::consts::TAU;
 use std::sync::LazyLock;
 
@@ -7,7 +10,8 @@ use proptest::prelude::{ProptestConfig, Strategy, any, prop, prop_assert, prop_a
 use serde_json::json;
 
 use super::geometry::Xy;
-use super::{APART_KM, CORNERS_MAX, NO_FLY_MAX, NoFly, NoFlyError, NoFlyZone, VERTICES_MAX};
+use super::router::Method;
+use super::{CORNERS_MAX, NO_FLY_MAX, NoFly, NoFlyError, NoFlyZone};
 use crate::geo::{Point, lon_near};
 use crate::zones::{ROME, ZonesConfig, ZonesError};
 
@@ -74,8 +78,16 @@ fn stars() -> impl Strategy<Value = NoFly> {
             NoFlyZone::new(vertices)
         };
         let given = (0_u32..).zip(stars).filter_map(|(cell, star)| Some((cell, star?)));
-        NoFly::new(given.map(zone).collect()).ok()
+        let zones = NoFly::new(given.map(zone).collect()).ok()?;
+        (!is_grown(&zones)).then_some(zones)
     })
+}
+
+/// Whether ways follow grown outlines instead of the edges themselves.
+fn is_grown(zones: &NoFly) -> bool {
+    zones
+        .router()
+        .is_some_and(|router| matches!(router.method, Method::Many(_)))
 }
 
 /// Even-odd rule and the distance to the edge, in degrees and not as the code has it.
@@ -173,13 +185,15 @@ static CROWDS: LazyLock<[NoFly; 3]> = LazyLock::new(|| [rounds(2, 6), rounds(4, 
 
 /// The length of the way between two places outside, without anything that only makes it fast.
 fn plain_km(zones: &NoFly, from: Point, to: Point) -> f64 {
-    let Some(checked) = zones.0.as_deref() else {
-        return from.distance_km(to);
+    let few = match zones.router().map(|router| &router.method) {
+        None => return from.distance_km(to),
+        Some(Method::Few(few)) => few,
+        Some(Method::Many(_)) => panic!("too many zones for the table of all ways"),
     };
-    let map = &checked.map;
+    let map = &few.map;
     let (a, b) = (Xy::of(&map.plane, from), Xy::of(&map.plane, to));
     if map.polygons.iter().any(|polygon| polygon.blocks_plainly(a, b)) {
-        checked.graph().plain_km(map, from, to)
+        few.graph().plain_km(map, from, to)
     } else {
         from.distance_km(to)
     }
@@ -260,7 +274,7 @@ fn zones_are_checked() {
     let cases = [
         (
             "41.9,12.4 41.9,12.5",
-            "no_fly[0].vertices has 2 entries; expected 3 to 64",
+            "no_fly[0].vertices has 2 entries; expected 3 to 200000",
         ),
         (
             "41.9,12.4 41.9,12.5 95,12.5",
@@ -275,32 +289,12 @@ fn zones_are_checked() {
             "no_fly[0].vertices[1] is lat 41.9, lon NaN",
         ),
         (
-            "41.9,12.4 41.9,12.5 41.8,12.5 41.9,12.4",
-            "no_fly[0].vertices[3] is less than a metre from the one after it",
+            "41.9,12.4 41.9,12.5 41.9,12.4 41.9,12.4",
+            "no_fly[0].vertices has fewer than 3 different places",
         ),
         (
-            "41.9,12.4 41.8,12.5 41.9,12.5 41.8,12.4",
-            "no_fly[0]: the edges from vertices[0] and vertices[2]",
-        ),
-        (
-            "41.9,12.4 41.9,12.5 41.9,12.45 41.8,12.45",
-            "no_fly[0]: the edges from vertices[0] and vertices[1]",
-        ),
-        (
-            "41.8,12.4 41.8,12.5 41.9,12.5; 41.85,12.3 41.85,12.6 41.86,12.6",
-            "no_fly[1] overlaps no_fly[0]",
-        ),
-        (
-            "41.8,12.4 41.8,12.6 41.9,12.5; 41.83,12.49 41.83,12.51 41.84,12.5",
-            "no_fly[1] overlaps no_fly[0]",
-        ),
-        (
-            "41.83,12.49 41.83,12.51 41.84,12.5; 41.8,12.4 41.8,12.6 41.9,12.5",
-            "no_fly[1] overlaps no_fly[0]",
-        ),
-        (
-            "41.8,12.4 41.8,12.5 41.9,12.5; 41.8,12.5 41.8,12.6 41.9,12.5",
-            "no_fly[1] overlaps no_fly[0] or is less than a metre",
+            "80,0 80,120 80,-120; 80,0 81,0 81,1",
+            "no_fly spans 240° of longitude; expected at most 180°",
         ),
     ];
     for (text, expected) in cases {
@@ -395,43 +389,51 @@ fn ways_are_the_same_across_longitude_180() {
 #[test]
 fn zones_are_limited() {
     let triangle = |index: usize| {
-        let lat = 41.0 + f64::from(u32::try_from(index).unwrap()) * 0.01;
-        zone(&[(lat, 12.40), (lat, 12.41), (lat + 0.005, 12.40)])
+        let lat = 41.0 + f64::from(u32::try_from(index).unwrap()) * 0.001;
+        zone(&[(lat, 12.40), (lat, 12.41), (lat + 0.0005, 12.40)])
     };
     assert!(NoFly::new((0..NO_FLY_MAX).map(triangle).collect()).is_ok());
     assert_eq!(
         NoFly::new((0..=NO_FLY_MAX).map(triangle).collect()),
         Err(NoFlyError::Count(NO_FLY_MAX + 1))
     );
-    let round = |index: usize, corners: usize| NoFlyZone {
-        name: None,
-        holes: Vec::new(),
-        valid: Vec::new(),
-        vertices: (0..u32::try_from(corners).unwrap())
-            .map(|corner| {
-                let angle = f64::from(corner) / f64::from(u32::try_from(corners).unwrap()) * TAU;
-                let lat = 41.0 + f64::from(u32::try_from(index).unwrap()) * 0.1;
-                Point::new(lat + 0.02 * angle.sin(), 12.4 + 0.02 * angle.cos())
-            })
-            .collect(),
+    let with_hole = |corners: Vec<Point>| {
+        NoFly::new(vec![
+            triangle(1),
+            NoFlyZone {
+                holes: vec![corners],
+                ..triangle(0)
+            },
+        ])
+        .unwrap_err()
     };
-    let len = VERTICES_MAX + 1;
+    let too_many = with_hole(vec![Point::new(41.0, 12.4); CORNERS_MAX - 5]);
     assert_eq!(
-        NoFly::new(vec![round(0, len)]),
-        Err(NoFlyError::Vertices { zone: 0, len })
+        (too_many.zone(), too_many),
+        (None, NoFlyError::Corners(CORNERS_MAX + 1))
     );
-    let full = CORNERS_MAX / VERTICES_MAX;
-    let mut zones: Vec<NoFlyZone> = (0..full).map(|index| round(index, VERTICES_MAX)).collect();
-    let all = NoFly::new(zones.clone()).unwrap();
-    // Up past all of them: round the first, along the others, round the last.
-    let (south, north) = (Point::new(40.9, 12.4), Point::new(41.4, 12.4001));
-    let way = all.way(south, north);
-    assert!(
-        way.bends().len() > full && way.km() < 1.05 * south.distance_km(north),
-        "{way:?}"
+    let elsewhere = with_hole(triangle(9).vertices);
+    assert_eq!(
+        (elsewhere.zone(), elsewhere),
+        (Some(1), NoFlyError::Hole { zone: 1, hole: 0 })
     );
-    zones.push(round(full, 3));
-    assert_eq!(NoFly::new(zones), Err(NoFlyError::Corners(CORNERS_MAX + 3)));
+    let named = |chars: usize| {
+        NoFly::new(vec![NoFlyZone {
+            name: Some("ü".repeat(chars)),
+            ..triangle(0)
+        }])
+    };
+    assert!(named(200).is_ok());
+    assert_eq!(named(201), Err(NoFlyError::Name { zone: 0, chars: 201 }));
+    // The corners of a circle, in an order in which nearly every edge crosses every other.
+    let shuffled = (0..2_000).map(|corner| {
+        let (north, east) = (f64::from(corner) * 0.499 * TAU).sin_cos();
+        Point::new(41.9 + 0.02 * north, 12.4 + 0.02 * east)
+    });
+    assert_eq!(
+        NoFly::new(vec![NoFlyZone::new(shuffled.collect())]),
+        Err(NoFlyError::Tangled { zone: 0 })
+    );
 }
 
 #[test]
@@ -451,7 +453,7 @@ fn json_has_them_only_when_there_are_any() {
     broken["no_fly"][0]["vertices"] = json!([first]);
     let error = serde_json::from_value::<ZonesConfig>(broken).unwrap_err().to_string();
     assert!(
-        error.contains("no_fly[0].vertices has 1 entries; expected 3 to 64"),
+        error.contains("no_fly[0].vertices has 1 entries; expected 3 to 200000"),
         "{error}"
     );
 }
@@ -621,7 +623,7 @@ proptest! {
         drop(text.parse::<NoFly>());
         if let Ok(zones) = NoFly::new(vec![NoFlyZone::new(places.clone())]) {
             prop_assert!(zones.way_km(Point::new(41.8, 12.37), Point::new(41.98, 12.60)).is_finite());
-            prop_assert!(places.windows(2).all(|pair| pair[0].distance_km(pair[1]) > APART_KM / 2.0));
+            prop_assert_eq!(&zones.zones()[0].vertices, &places);
         }
     }
 }

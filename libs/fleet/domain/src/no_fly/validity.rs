@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 const DAY_SEC: f64 = 86_400.0;
 const WEEK_SEC: f64 = 7.0 * DAY_SEC;
 
+/// The years 1 to 9999 in any time zone, which authorities use for "always". A time in milliseconds lies beyond.
+const TIMES: std::ops::RangeInclusive<f64> = -62_135_683_200.0..=253_402_387_200.0;
+
 /// A span of time in which a zone applies.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Period {
@@ -50,7 +53,62 @@ pub enum Weekday {
     Sun,
 }
 
+/// Why a period cannot be used. Each text begins with the field.
+#[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]
+pub enum PeriodError {
+    /// A time that is not finite, or not in seconds.
+    #[error("{field} is {got}; expected Unix seconds between the years 1 and 9999")]
+    Time {
+        /// `from` or `until`.
+        field: &'static str,
+        /// What was given.
+        got: f64,
+    },
+    /// It ends before it starts.
+    #[error("until is {until}; expected a time that is not before its start, {from}")]
+    Order {
+        /// Its start.
+        from: f64,
+        /// Its end.
+        until: f64,
+    },
+    /// A number of a weekly window is out of range.
+    #[error("weekly[{window}].{field} is {got}; expected {least} to {most}")]
+    Window {
+        /// Index of the window.
+        window: usize,
+        /// Which number.
+        field: &'static str,
+        /// What was given.
+        got: i64,
+        /// The least that is allowed.
+        least: i64,
+        /// The most that is allowed.
+        most: i64,
+    },
+    /// A weekly window without days, or with more than a week has.
+    #[error("weekly[{window}].days has {len} entries; expected 1 to 7")]
+    Days {
+        /// Index of the window.
+        window: usize,
+        /// Its days.
+        len: usize,
+    },
+}
+
 impl Period {
+    pub(super) fn check(&self) -> Result<(), PeriodError> {
+        for (field, time) in [("from", self.from), ("until", self.until)] {
+            if let Some(got) = time.filter(|time| !TIMES.contains(time)) {
+                return Err(PeriodError::Time { field, got });
+            }
+        }
+        if let Some((from, until)) = self.from.zip(self.until).filter(|(from, until)| until < from) {
+            return Err(PeriodError::Order { from, until });
+        }
+        (self.weekly.iter().enumerate()).try_for_each(|(index, window)| window.check(index))
+    }
+
     /// Whether the zone applies at some moment from `begin` to `end`, Unix seconds.
     #[must_use]
     pub fn meets(&self, begin: f64, end: f64) -> bool {
@@ -61,6 +119,30 @@ impl Period {
 }
 
 impl WeeklyWindow {
+    fn check(&self, window: usize) -> Result<(), PeriodError> {
+        let len = self.days.len();
+        if !(1..=7).contains(&len) {
+            return Err(PeriodError::Days { window, len });
+        }
+        let day = 86_400;
+        for (field, got, least, most) in [
+            ("start_sec", i64::from(self.start_sec), 0, day - 1),
+            ("duration_sec", i64::from(self.duration_sec), 1, 7 * day),
+            ("utc_offset_sec", i64::from(self.utc_offset_sec), -day, day),
+        ] {
+            if !(least..=most).contains(&got) {
+                return Err(PeriodError::Window {
+                    window,
+                    field,
+                    got,
+                    least,
+                    most,
+                });
+            }
+        }
+        Ok(())
+    }
+
     fn meets(&self, begin: f64, end: f64) -> bool {
         self.days.iter().any(|day| {
             // Unix time began on a Thursday.

@@ -1,4 +1,4 @@
-//! The shortest ways round the zones, over the corners that see each other.
+//! The shortest ways round a few zones, over the corners that see each other.
 //!
 //! A shortest way among polygons is straight except at corners that stick out, where it touches the polygon without running into it. The corners that see each
 //! other along such tangents form the *reduced visibility graph*, and every shortest way is a path in it: T. Lozano-Pérez and M. A. Wesley, *An algorithm for
@@ -8,8 +8,9 @@
 //! Zones do not move, so all ways between corners are computed once, by R. W. Floyd's algorithm (Communications of the ACM 5 (1962), 345). Each question then only
 //! has to find out which corners its two ends see. Lengths are great-circle km, so they never fall below the straight distance.
 
+use super::corner::{Corner, Place};
 use super::geometry::{EPS_KM, Polygon, Xy};
-use crate::geo::{EARTH_RADIUS_KM, Plane, Point};
+use crate::geo::{Plane, Point};
 
 /// The zones on the map.
 #[derive(Debug)]
@@ -27,71 +28,6 @@ impl Map {
     /// Whether a zone is in the straight way from `a` to `b`.
     pub(super) fn blocks(&self, a: Xy, b: Xy) -> bool {
         self.polygons.iter().any(|polygon| polygon.blocks(a, b))
-    }
-}
-
-/// A place on the map, and on the globe.
-#[derive(Debug, Clone, Copy)]
-struct Place {
-    at: Xy,
-    point: Point,
-    /// The position on the unit sphere, used to compute many distances cheaply.
-    unit: [f64; 3],
-}
-
-impl Place {
-    fn new(at: Xy, point: Point) -> Self {
-        let ((lat_sin, lat_cos), (lon_sin, lon_cos)) =
-            (point.lat.to_radians().sin_cos(), point.lon.to_radians().sin_cos());
-        let unit = [lat_cos * lon_cos, lat_cos * lon_sin, lat_sin];
-        Self { at, point, unit }
-    }
-
-    fn of(map: &Map, point: Point) -> Self {
-        Self::new(Xy::of(&map.plane, point), point)
-    }
-
-    /// Equals [`Point::distance_km`] except in the last digits, at a tenth of the cost. The arc over the chord c is 2 · asin(c ÷ 2), and
-    /// the first terms of its series are accurate enough up to some hundreds of km.
-    fn km_to(&self, other: &Self) -> f64 {
-        let apart = |axis: usize| self.unit[axis] - other.unit[axis];
-        let squared = apart(0).powi(2) + apart(1).powi(2) + apart(2).powi(2);
-        if squared > SERIES_MAX {
-            return self.point.distance_km(other.point);
-        }
-        let series = 1.0 + squared * (1.0 / 24.0 + squared * (3.0 / 640.0));
-        EARTH_RADIUS_KM * squared.sqrt() * series
-    }
-}
-
-/// Square of the longest chord for which the series is used: 200 km, where the terms that are left out are less than a micrometre.
-const SERIES_MAX: f64 = 1e-3;
-
-/// A corner that sticks out of its zone.
-#[derive(Debug)]
-struct Corner {
-    place: Place,
-    /// From here to the corners before and after it.
-    before: Xy,
-    after: Xy,
-}
-
-impl Corner {
-    /// Whether a way from `p` to this corner touches the zone there, so that a shortest way may bend: its neighbours are on one side of it.
-    fn is_tangent_from(&self, p: Xy) -> bool {
-        let along = self.place.at - p;
-        // How far they are to the left, times the length of the way.
-        let (before, after) = (along.cross(self.before), along.cross(self.after));
-        if before * after >= 0.0 {
-            return true;
-        }
-        // The neighbours are on opposite sides. The way is still a tangent if, within the tolerance, a neighbour is on the way's line or
-        // `p` is on an edge's line. The second case matters when `p` is very near the corner: a tiny offset then turns the way's line so
-        // far that it misses the other end of the edge.
-        let squared = along.dot(along);
-        let is_grazed =
-            |cross: f64, neighbour: Xy| cross * cross <= EPS_KM * EPS_KM * squared.max(neighbour.dot(neighbour));
-        is_grazed(before, self.before) || is_grazed(after, self.after) || squared <= EPS_KM * EPS_KM
     }
 }
 
@@ -139,13 +75,7 @@ impl Graph {
         for polygon in &map.polygons {
             for (index, (at, point)) in polygon.corners.iter().zip(&polygon.points).enumerate() {
                 let (before, after) = polygon.around(index);
-                if (*at - before).cross(after - *at) > 0.0 {
-                    corners.push(Corner {
-                        place: Place::new(*at, *point),
-                        before: before - *at,
-                        after: after - *at,
-                    });
-                }
+                corners.extend(Corner::new(before, Place::new(*at, *point), after));
             }
         }
         let count = corners.len();
@@ -159,7 +89,10 @@ impl Graph {
             for b in 0..a {
                 let (one, other) = (&graph.corners[a], &graph.corners[b]);
                 let (here, there) = (one.place, other.place);
-                if one.is_tangent_from(there.at) && other.is_tangent_from(here.at) && !map.blocks(here.at, there.at) {
+                if one.is_tangent_from(there.at, EPS_KM)
+                    && other.is_tangent_from(here.at, EPS_KM)
+                    && !map.blocks(here.at, there.at)
+                {
                     let km = here.point.distance_km(there.point);
                     graph.km[a * count + b] = km;
                     graph.km[b * count + a] = km;
@@ -197,7 +130,7 @@ impl Graph {
     /// corners at the ends of the shortest way. If one is not seen, it is dropped and the next shortest way is tried. For a first corner whose ways have
     /// not been compared yet, the straight line from it to the end serves as lower bound.
     pub(super) fn route(&self, map: &Map, from: Point, to: Point) -> Option<Route> {
-        let (from, to) = (Place::of(map, from), Place::of(map, to));
+        let (from, to) = (Place::of(&map.plane, from), Place::of(&map.plane, to));
         let (starts, mut ends) = (self.touched_from(&from), self.touched_from(&to));
         let mut starts_left: Vec<RouteStart> = starts
             .into_iter()
@@ -265,7 +198,7 @@ impl Graph {
     fn touched_from(&self, place: &Place) -> Vec<CornerDistance> {
         let corners = self.corners.iter().enumerate();
         corners
-            .filter(|(_, corner)| corner.is_tangent_from(place.at))
+            .filter(|(_, corner)| corner.is_tangent_from(place.at, EPS_KM))
             .map(|(index, corner)| CornerDistance {
                 corner: index,
                 km: corner.place.km_to(place),

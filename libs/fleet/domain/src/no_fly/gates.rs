@@ -1,0 +1,74 @@
+//! Ways whose ends may lie within an obstacle: in a zone, or in the margin beside it.
+//!
+//! Such an end is joined to a *gate*, a near point of the outline, and the search runs between the gates. From the margin the gate must be
+//! in sight, so that the way keeps out of the real zones.
+
+use super::corner::Place;
+use super::field::Field;
+use super::geometry::EPS_KM;
+use super::obstacle::EdgePoint;
+use super::search;
+use crate::geo::Point;
+use crate::way::Way;
+
+/// Most holes that are tried as the way out of an obstacle, beside its outer edge.
+const HOLES_MAX: usize = 3;
+
+/// Most points of an outline that are tried for one in sight.
+const SIGHT_TRIES_MAX: usize = 256;
+
+/// The shortest way from `from` to `to` round the obstacles; `None` if there is none.
+pub(super) fn way(field: &Field, from: Point, to: Point) -> Option<Way> {
+    let walls = &field.walls;
+    let (start, goal) = (Place::of(&walls.plane, from), Place::of(&walls.plane, to));
+    let mut exits = gates(field, start, || walls.is_inside(from));
+    if exits.is_empty() && walls.is_on_edge(start.at) {
+        // On the seam of two zones a drone is as good as inside.
+        exits = gates(field, start, || true);
+    }
+    let entries = gates(field, goal, || walls.is_inside(to));
+    let mut pairs = exits
+        .iter()
+        .flat_map(|exit| entries.iter().map(move |entry| (*exit, *entry)));
+    pairs.find_map(|(exit, entry)| {
+        // A drone that has passed the gate must not turn back to it.
+        let is_past = entry.is_some_and(|gate| (start.at - goal.at).length() <= (gate.at - goal.at).length() + EPS_KM);
+        if is_past && (walls.is_inside(to) || walls.is_free(start.at, goal.at)) {
+            return Some(Way::straight(from, to));
+        }
+        let between = search::bends(field, exit.unwrap_or(start), entry.unwrap_or(goal))?;
+        let point = |gate: Option<Place>| gate.map(|gate| gate.point);
+        let mut bends: Vec<Point> = point(exit).into_iter().chain(between).chain(point(entry)).collect();
+        bends.dedup();
+        Some(Way::through(from, bends, to))
+    })
+}
+
+/// The nearest point of the outline around `point`, or itself if it is in no zone.
+pub(super) fn nearest_outside(field: &Field, point: Point) -> Point {
+    if !field.walls.is_inside(point) {
+        return point;
+    }
+    let gates = gates(field, Place::of(&field.walls.plane, point), || true);
+    gates.into_iter().flatten().next().map_or(point, |gate| gate.point)
+}
+
+/// The gates of `end`, the nearest first. Each ring has at most one, because each borders on another part of the free space. An end
+/// outside the obstacles needs no gate, and gets one `None`. The list is empty for an end deep in a gap that the margin has closed.
+fn gates(field: &Field, end: Place, may_cross_zones: impl FnOnce() -> bool) -> Vec<Option<Place>> {
+    let Some(obstacle) = field.holding(end.at) else {
+        return vec![None];
+    };
+    let may_cross_zones = may_cross_zones();
+    let tries = if may_cross_zones { usize::MAX } else { SIGHT_TRIES_MAX };
+    let mut found: Vec<EdgePoint> = Vec::new();
+    for point in obstacle.edge_points(end.at).into_iter().take(tries) {
+        let is_wanted =
+            (point.ring == 0 || found.len() < HOLES_MAX) && found.iter().all(|gate| gate.ring != point.ring);
+        if is_wanted && (may_cross_zones || field.walls.is_free(end.at, point.at)) {
+            found.push(point);
+        }
+    }
+    let place = |gate: EdgePoint| Some(Place::on_map(&field.walls.plane, gate.at));
+    found.into_iter().map(place).collect()
+}

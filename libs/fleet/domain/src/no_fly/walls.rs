@@ -1,0 +1,111 @@
+//! The zones exactly as they were given, on one flat map.
+
+use super::area::{Area, crosses};
+use super::check::bounds_of;
+use super::error::NoFlyError;
+use super::geometry::{EPS_KM, Xy};
+use super::index::{Index, Rect};
+use super::limits::{CROSSINGS_MAX, SPAN_MAX_DEG};
+use super::zone::{NoFlyZone, without_repeats};
+use crate::geo::{AT_CHARGE_DEG, Bounds, Plane, Point};
+
+/// The map is true to scale at this latitude at most, because at a pole it has no width.
+const SCALE_LAT_MAX: f64 = 85.0;
+
+/// Most runs of edges that are compared with an edge to count crossings: a fraction of a second.
+const COMPARISONS_MAX: usize = 10_000_000;
+
+/// The zones, in their order.
+#[derive(Debug)]
+pub(super) struct Walls {
+    pub(super) plane: Plane,
+    pub(super) areas: Vec<Area>,
+    bounds: Bounds,
+    index: Index,
+}
+
+impl Walls {
+    pub(super) fn new(zones: &[NoFlyZone]) -> Self {
+        let bounds = bounds_of(zones.iter().flat_map(|zone| &zone.vertices));
+        // True to scale where degrees of longitude are shortest, so that a margin on the map is nowhere less on the ground.
+        let lat = bounds.lat_max.max(-bounds.lat_min).min(SCALE_LAT_MAX);
+        let plane = Plane::around(Point::new(lat, bounds.center().lon));
+        let closed = |ring: &Vec<Point>| -> Vec<Xy> {
+            let corners = without_repeats(ring).into_iter().chain(ring.first().copied());
+            corners.map(|at| Xy::of(&plane, at)).collect()
+        };
+        let area = |zone: &NoFlyZone| Area::new(vec![closed(&zone.vertices)], zone.holes.iter().map(closed).collect());
+        let areas: Vec<Area> = zones.iter().map(area).collect();
+        Self {
+            index: Index::new(areas.iter().map(|area| area.rect)),
+            plane,
+            areas,
+            bounds,
+        }
+    }
+
+    /// Checks that the zones fit on the map, and can be merged in reasonable time.
+    pub(super) fn check(&self) -> Result<(), NoFlyError> {
+        let span_deg = self.bounds.lon_max - self.bounds.lon_min;
+        if span_deg > SPAN_MAX_DEG {
+            return Err(NoFlyError::Span(span_deg));
+        }
+        // A crossing is found from both of its edges.
+        let (mut found, mut comparisons) = (0, 0);
+        for (zone, area) in self.areas.iter().enumerate() {
+            for (a, b) in area.edges() {
+                for other in self.index.along(a, b) {
+                    comparisons += 1;
+                    for run in self.areas[other].runs_along(a, b) {
+                        comparisons += 1;
+                        found += run.edges().filter(|edge| crosses((a, b), *edge)).count();
+                    }
+                }
+                if found > 2 * CROSSINGS_MAX || comparisons > COMPARISONS_MAX {
+                    return Err(NoFlyError::Tangled { zone });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The zones that `point` is inside of, in any order.
+    pub(super) fn zones_at(&self, point: Point) -> impl Iterator<Item = usize> + '_ {
+        let p = Xy::of(&self.plane, point);
+        (self.index.meeting(Rect::at(p))).filter(move |zone| self.areas[*zone].contains(p))
+    }
+
+    pub(super) fn is_inside(&self, point: Point) -> bool {
+        self.zones_at(point).next().is_some()
+    }
+
+    pub(super) fn is_on_edge(&self, p: Xy) -> bool {
+        (self.index.meeting(Rect::at(p))).any(|zone| self.areas[zone].is_near_edge(p, EPS_KM))
+    }
+
+    /// The zones that reach into the square of [`AT_CHARGE_DEG`] around `charge`, in any order. Touching it does not count.
+    pub(super) fn zones_near_charge(&self, charge: Point) -> impl Iterator<Item = usize> + '_ {
+        let corner = |deg: f64| Xy::of(&self.plane, Point::new(charge.lat + deg, charge.lon + deg));
+        let middle = corner(0.0);
+        let half = corner(AT_CHARGE_DEG) - middle;
+        let square = Rect {
+            low: middle - half,
+            high: middle + half,
+        };
+        let square = square.grown(-2.0 * EPS_KM);
+        (self.index.meeting(square)).filter(move |zone| self.areas[*zone].meets(square))
+    }
+
+    /// Whether the straight way from `a` to `b` keeps out of all zones.
+    pub(super) fn is_free(&self, a: Xy, b: Xy) -> bool {
+        // A way from edge to edge, or within a zone, crosses nothing.
+        let middle = (a + b) * 0.5;
+        let mut areas = self.index.along(a, b).map(|zone| &self.areas[zone]);
+        !areas.any(|area| area.crossed(a, b).is_some() || area.contains(middle))
+    }
+
+    /// Whether the straight way passes behind the globe, where the map is cut and has no zones.
+    pub(super) fn is_off_map(&self, from: Point, to: Point) -> bool {
+        (self.bounds.lon_of(from) - self.bounds.lon_of(to)).abs() > 180.0
+    }
+}

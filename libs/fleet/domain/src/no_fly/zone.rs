@@ -1,0 +1,65 @@
+//! One no-fly zone, as it is given and stored.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::limits::{NAME_MAX_CHARS, VERTICES_MAX};
+use super::validity::Period;
+use crate::geo::Point;
+
+/// A polygon that no drone flies over.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct NoFlyZone {
+    /// Its name, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(max = NAME_MAX_CHARS))]
+    pub name: Option<String>,
+    /// Its corners in order, in either direction. The first one may be repeated at the end.
+    #[schemars(length(min = 3, max = VERTICES_MAX))]
+    pub vertices: Vec<Point>,
+    /// Places inside it that do not belong to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holes: Vec<Vec<Point>>,
+    /// When it applies; absent means always.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub valid: Vec<Period>,
+}
+
+impl NoFlyZone {
+    /// A zone without a name or holes, which always applies.
+    #[must_use]
+    pub fn new(vertices: Vec<Point>) -> Self {
+        Self {
+            vertices,
+            ..Self::default()
+        }
+    }
+
+    /// Whether it applies at some moment from `begin` to `end`, Unix seconds.
+    #[must_use]
+    pub fn applies(&self, begin: f64, end: f64) -> bool {
+        self.valid.is_empty() || self.valid.iter().any(|period| period.meets(begin, end))
+    }
+
+    /// Whether it applies without end and at all hours, now or from some day on.
+    #[must_use]
+    pub fn is_permanent(&self) -> bool {
+        let is_endless = |period: &Period| period.until.is_none() && period.weekly.is_empty();
+        self.valid.is_empty() || self.valid.iter().any(is_endless)
+    }
+
+    /// Its corners, those of the holes included.
+    pub(super) fn corner_count(&self) -> usize {
+        self.vertices.len() + self.holes.iter().map(Vec::len).sum::<usize>()
+    }
+}
+
+/// The corners of `ring` without those that repeat the one before, as the last of a closed ring does.
+pub(super) fn without_repeats(ring: &[Point]) -> Vec<Point> {
+    let mut corners = ring.to_vec();
+    corners.dedup();
+    if corners.len() > 1 && corners.first() == corners.last() {
+        corners.pop();
+    }
+    corners
+}
