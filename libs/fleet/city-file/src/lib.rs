@@ -1,1 +1,58 @@
-//! Reads a city from GeoJSON, ED-269 and ED-318 files, without I/O.
+//! Reads a city from the files that a team has: our own format, plain GeoJSON, and geozones in ED-269 and ED-318.
+//!
+//! - What cannot be represented errs on the safe side: a zone only grows, in space and in time.
+//! - Whatever is left out, assumed or widened is in the [`Report`]. An [`Error`] names file, feature and reason.
+//! - The work is bounded by [`BYTES_MAX`], [`FEATURES_MAX`] and [`CORNERS_MAX`]. There is no I/O and no clock.
+//!
+//! `parse` turns documents into the features of `found`. `build` decides what the area is, and makes the city.
+
+mod build;
+mod error;
+mod found;
+mod parse;
+mod place;
+mod report;
+mod shape;
+mod source;
+
+use domain::zones::ZonesConfig;
+
+pub use error::{Error, Reason};
+pub use place::Place;
+pub use report::{Note, NoteKind, Report};
+pub use source::{Choices, Source, bundle};
+
+/// Most bytes of all files together, as UTF-8.
+pub const BYTES_MAX: usize = 32 << 20;
+
+/// Most features of all files together, including those outside the area.
+pub const FEATURES_MAX: usize = 20_000;
+
+/// Most corners of all files together, including those outside the area. A circle counts with its polygon.
+pub const CORNERS_MAX: usize = 1_000_000;
+
+/// What [`read`] needs besides the files.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Options {
+    /// The name of the city. It takes precedence over any name in the files.
+    pub name: Option<String>,
+    /// The present time, Unix seconds. Zones that ended earlier are left out.
+    pub now: f64,
+}
+
+/// A checked city, and how it was read.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Import {
+    /// The city.
+    pub city: ZonesConfig,
+    /// Its figures, and what was left out or assumed.
+    pub report: Report,
+}
+
+/// Reads a city from `files`. The area, chargers or zones that they lack are those of `current`, as far as they lie in the new area.
+///
+/// # Errors
+/// The first thing that cannot be used.
+pub fn read(files: &[Source], current: &ZonesConfig, options: &Options) -> Result<Import, Error> {
+    build::city(parse::files(files)?, current, options)
+}

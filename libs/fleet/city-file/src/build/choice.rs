@@ -1,0 +1,191 @@
+//! Which polygon is the area, if none says so. A wrong guess would replace a city by a no-fly zone, so doubt is an error.
+
+use std::collections::BTreeMap;
+
+use domain::geo::Point;
+use domain::zones::ZonesConfig;
+
+use super::check_exchanged;
+use crate::error::{Error, Reason};
+use crate::found::{Found, Role, Surface};
+use crate::report::NoteKind;
+use crate::shape::{Shape, km2_of};
+
+/// A polygon inside a team's city with less than this share of its size is more likely a zone than a new area.
+const SMALL_SHARE: f64 = 0.25;
+
+/// How many of the largest polygons are tried.
+const CANDIDATES_MAX: usize = 32;
+
+/// Marks the polygon that is evidently the area, and reports why.
+pub(super) fn mark_area(found: &mut Found, current: &ZonesConfig) -> Result<(), Error> {
+    let has_area = found.surfaces.iter().any(|surface| surface.role == Some(Role::Area));
+    if has_area || found.settings.bounds.is_some() {
+        return Ok(());
+    }
+    if let Some((index, why)) = Choice::new(found, current).decide()? {
+        let area = &mut found.surfaces[index];
+        area.role = Some(Role::Area);
+        found
+            .notes
+            .add(NoteKind::AreaChosen, format_args!("{}: {why}", area.place));
+    }
+    Ok(())
+}
+
+/// The index of a polygon, and why it is the area.
+type Chosen = Option<(usize, &'static str)>;
+
+struct Choice<'a> {
+    found: &'a Found,
+    /// Polygons without a role, the largest first.
+    candidates: Vec<(usize, Shape)>,
+    /// How many polygon features each document has.
+    counts: BTreeMap<usize, usize>,
+    current: &'a ZonesConfig,
+    current_area: Shape,
+}
+
+impl<'a> Choice<'a> {
+    fn new(found: &'a Found, current: &'a ZonesConfig) -> Self {
+        let mut counts = BTreeMap::new();
+        let mut sizes = Vec::new();
+        for (index, surface) in found.surfaces.iter().enumerate() {
+            *counts.entry(surface.document).or_default() += 1;
+            if surface.role.is_none() && found.documents[surface.document].role != Some(Role::Zone) {
+                sizes.push((index, km2_of(&surface.outlines)));
+            }
+        }
+        // A polygon that is alone in its file is tried even if a file of zones has many larger ones.
+        let is_alone = |index: usize| counts[&found.surfaces[index].document] == 1;
+        sizes.sort_by(|a, b| is_alone(b.0).cmp(&is_alone(a.0)).then(b.1.total_cmp(&a.1)));
+        sizes.truncate(CANDIDATES_MAX);
+        sizes.sort_by(|a, b| b.1.total_cmp(&a.1));
+        let shape = |(index, _): (usize, f64)| (index, Shape::new(&found.surfaces[index].outlines));
+        Self {
+            found,
+            candidates: sizes.into_iter().map(shape).collect(),
+            counts,
+            current,
+            current_area: Shape::area_of(current),
+        }
+    }
+
+    fn surface(&self, index: usize) -> &'a Surface {
+        &self.found.surfaces[index]
+    }
+
+    fn is_alone(&self, index: usize) -> bool {
+        self.counts[&self.surface(index).document] == 1
+    }
+
+    fn decide(&self) -> Result<Chosen, Error> {
+        let is_named = |index: usize| self.found.documents[self.surface(index).document].role == Some(Role::Area);
+        if let Some((index, _)) = self
+            .candidates
+            .iter()
+            .find(|(index, _)| self.is_alone(*index) && is_named(*index))
+        {
+            return Ok(Some((*index, "the name of its file says so")));
+        }
+        if self.found.chargers.is_empty() {
+            self.by_other_polygons()
+        } else {
+            self.by_chargers()
+        }
+    }
+
+    /// No zone may contain a charger, so the polygon around most of them is the area.
+    fn by_chargers(&self) -> Result<Chosen, Error> {
+        let chargers = self.found.chargers.iter().map(|(_, charger)| charger.pos);
+        // Exchanged ones count, so that the error is about them.
+        let holds = |shape: &Shape| {
+            is_most(chargers.clone(), |at| {
+                shape.contains(at) || shape.contains_exchanged(at)
+            })
+        };
+        let Some((index, shape)) = self.candidates.iter().find(|(_, shape)| holds(shape)) else {
+            return Ok(None);
+        };
+        if self.is_small_part(*index, shape) {
+            return Err(self.doubt(*index));
+        }
+        Ok(Some((*index, "it contains the chargers")))
+    }
+
+    fn by_other_polygons(&self) -> Result<Chosen, Error> {
+        let mut leaders = self
+            .candidates
+            .iter()
+            .filter(|(index, shape)| self.leads_its_file(*index, shape));
+        let Some((index, shape)) = leaders.next() else {
+            return Ok(None);
+        };
+        let (index, surface) = (*index, self.surface(*index));
+        let why = if self.is_alone(index) {
+            "it is the only polygon of its file"
+        } else {
+            "it contains the other polygons"
+        };
+        if !self.found.settings.replace {
+            check_exchanged(&self.current_area, surface.first_corner(), &surface.place)?;
+            if self.meets_current(index) {
+                // Otherwise it is a zone of the current city.
+                if !is_most(self.current.charge_points(), |at| shape.contains(at)) || self.is_small_part(index, shape) {
+                    return Ok(None);
+                }
+            } else if self.is_current_own() && !self.holds_another(index, shape) {
+                return Err(self.doubt(index));
+            }
+        }
+        if leaders.any(|(other, _)| !self.surface(*other).corners().all(|at| shape.contains(at))) {
+            return Err(self.doubt(index));
+        }
+        Ok(Some((index, why)))
+    }
+
+    /// Whether each other polygon of its file reaches into it.
+    fn leads_its_file(&self, index: usize, shape: &Shape) -> bool {
+        let mut neighbours = self
+            .others(index)
+            .filter(|other| other.document == self.surface(index).document);
+        let is_smaller = |other: &Surface| km2_of(&other.outlines) < shape.km2() / 2.0;
+        neighbours.all(|other| other.corners().any(|at| shape.contains(at)) && is_smaller(other))
+    }
+
+    fn holds_another(&self, index: usize, shape: &Shape) -> bool {
+        self.others(index)
+            .any(|other| other.corners().any(|at| shape.contains(at)))
+    }
+
+    fn others(&self, index: usize) -> impl Iterator<Item = &'a Surface> {
+        let surfaces = self.found.surfaces.iter().enumerate();
+        surfaces.filter_map(move |(other, surface)| (other != index).then_some(surface))
+    }
+
+    fn meets_current(&self, index: usize) -> bool {
+        self.surface(index)
+            .outlines
+            .iter()
+            .any(|outline| self.current_area.meets(outline))
+    }
+
+    /// Whether somebody has set the current city up. The default one is no loss.
+    fn is_current_own(&self) -> bool {
+        self.current.bounds != domain::zones::ROME
+    }
+
+    fn is_small_part(&self, index: usize, shape: &Shape) -> bool {
+        let is_small = shape.km2() < SMALL_SHARE * self.current_area.km2();
+        !self.found.settings.replace && self.is_current_own() && is_small && self.meets_current(index)
+    }
+
+    fn doubt(&self, index: usize) -> Error {
+        Reason::Ambiguous.at(&self.surface(index).place)
+    }
+}
+
+fn is_most(points: impl ExactSizeIterator<Item = Point>, test: impl Fn(Point) -> bool) -> bool {
+    let all = points.len();
+    2 * points.filter(|at| test(*at)).count() > all
+}

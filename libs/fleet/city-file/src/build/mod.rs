@@ -1,0 +1,130 @@
+//! Makes a city of what was found, and of the current city.
+
+mod area;
+mod chargers;
+mod choice;
+mod zones;
+
+use domain::city::{City, CityError};
+use domain::geo::Point;
+use domain::no_fly::NoFly;
+use domain::zones::{ZonesConfig, ZonesError};
+
+use crate::error::{Error, Reason};
+use crate::found::Found;
+use crate::place::Place;
+use crate::report::{NoteKind, Notes, Report};
+use crate::shape::Shape;
+use crate::{Import, Options};
+
+/// Beyond this distance from the area, a place that fits with latitude and longitude exchanged is a mistake. Nearer ones may be real:
+/// Alexandria is about where Cairo would be.
+const EXCHANGED_MIN_KM: f64 = 300.0;
+
+/// Where the chargers and zones of the city came from, by their index in it.
+struct Origins {
+    chargers: Vec<Place>,
+    zones: Vec<Place>,
+}
+
+pub(crate) fn city(mut found: Found, current: &ZonesConfig, options: &Options) -> Result<Import, Error> {
+    choice::mark_area(&mut found, current)?;
+    let site = area::site(&mut found, current)?;
+    let shape = Shape::area_of(&site.grid);
+    let (charger_places, chargers): (Vec<_>, Vec<_>) = chargers::select(&mut found, current, &site, &shape)?
+        .into_iter()
+        .unzip();
+    let stops: Vec<Point> = chargers.iter().map(|charger| charger.pos).collect();
+    let (zone_places, zones): (Vec<_>, Vec<_>) = zones::select(&mut found, current, &shape, &stops, options.now)?
+        .into_iter()
+        .unzip();
+    let origins = Origins {
+        chargers: charger_places,
+        zones: zone_places,
+    };
+    let no_fly = NoFly::new(zones).map_err(|error| origins.locate(error.into()))?;
+
+    let mut city = site.grid;
+    if !chargers.is_empty() && chargers != city.chargers {
+        let described = City {
+            name: None,
+            bounds: city.bounds,
+            area: city.area,
+            chargers,
+            no_fly: NoFly::default(),
+        };
+        city = described
+            .with_grid(city.rows, city.cols)
+            .map_err(|error| origins.locate(error))?;
+    }
+    city.no_fly = no_fly;
+    let name = options.name.clone().or(site.name);
+    city.name = name.map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
+    if city.chargers.is_empty() && site.is_grid_new {
+        chargers::spread(&mut city, &shape, &mut found.notes);
+    }
+    city.check().map_err(|error| origins.locate(error))?;
+
+    note_removed(&mut found.notes, current, &city);
+    for (place, _) in found.ends.iter().filter(|(_, end)| *end < options.now) {
+        found.notes.add(NoteKind::Outdated, place);
+    }
+    let report = Report {
+        notes: found.notes.into_list(),
+        ..Report::of(&city)
+    };
+    Ok(Import { city, report })
+}
+
+/// Rejects a place whose latitude and longitude are surely exchanged.
+fn check_exchanged(area: &Shape, point: Point, place: &Place) -> Result<(), Error> {
+    if area.contains_exchanged(point) && area.km_from(point) > EXCHANGED_MIN_KM {
+        return Err(Reason::Exchanged(point).at(place));
+    }
+    Ok(())
+}
+
+/// A charger or zone of the current city.
+fn of_current(list: &str, index: usize, name: Option<&String>) -> Place {
+    Place::file("the current city").entry(list, index).named(name.cloned())
+}
+
+fn note_removed(notes: &mut Notes, current: &ZonesConfig, city: &ZonesConfig) {
+    for (index, charger) in current.chargers.iter().enumerate() {
+        if !city.chargers.contains(charger) {
+            notes.add(NoteKind::Removed, of_current("chargers", index, charger.name.as_ref()));
+        }
+    }
+    for (index, zone) in current.no_fly.zones().iter().enumerate() {
+        if !city.no_fly.zones().contains(zone) {
+            notes.add(NoteKind::Removed, of_current("no_fly", index, zone.name.as_ref()));
+        }
+    }
+}
+
+impl Origins {
+    /// Turns the indices of an error into the features that users know.
+    fn locate(&self, error: ZonesError) -> Error {
+        let charger_at = |index: usize| self.chargers.get(index).cloned().unwrap_or_default();
+        let zone_at = |index: usize| self.zones.get(index).cloned().unwrap_or_default();
+        match error {
+            ZonesError::City(CityError::InZone { no_fly, charger, at }) => {
+                let charger = charger_at(charger);
+                Reason::ChargerInZone { charger, at }.at(&zone_at(no_fly))
+            }
+            ZonesError::Charge { no_fly, zone, charge } => {
+                let charger = Place::file("the charge point of the grid's cell").named(Some(zone));
+                Reason::ChargerInZone { charger, at: charge }.at(&zone_at(no_fly))
+            }
+            ZonesError::City(CityError::Twice { charger, other }) => {
+                Reason::ChargerTwice(charger_at(other)).at(&charger_at(charger))
+            }
+            ZonesError::City(CityError::Place { charger, at }) => Reason::Exchanged(at).at(&charger_at(charger)),
+            ZonesError::NoFly(error) => {
+                let place = error.zone().map(zone_at).unwrap_or_default();
+                Reason::City(error.into()).at(&place)
+            }
+            other => Reason::City(other).at(&Place::default()),
+        }
+    }
+}

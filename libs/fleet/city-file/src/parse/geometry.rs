@@ -1,0 +1,239 @@
+//! Positions, rings, circles and the geometries of GeoJSON.
+
+use std::f64::consts::PI;
+
+use domain::city::Outline;
+use domain::geo::{Point, lon_near};
+use geo::{Destination as _, Haversine};
+
+use super::json::{Node, Object, normal};
+use crate::CORNERS_MAX;
+use crate::error::Reason;
+
+pub(super) const FOOT_M: f64 = 0.3048;
+
+/// Units of a radius, and their length in metres.
+const UNITS: [(&str, f64); 5] = [("", 1.0), ("m", 1.0), ("km", 1_000.0), ("ft", FOOT_M), ("nm", 1_852.0)];
+
+/// Below this a radius was probably meant in kilometres, and above it in another unit than metres.
+const RADIUS_M: std::ops::RangeInclusive<f64> = 5.0..=500_000.0;
+
+/// A circle above this radius gets 64 corners instead of 32, so that it grows by fewer metres.
+const LARGE_RADIUS_M: f64 = 2_000.0;
+
+/// Distances on the ellipsoid are up to 0.56% shorter than on the sphere.
+const ELLIPSOID_ALLOWANCE: f64 = 1.006;
+
+/// How deeply collections of geometries may be nested.
+const COLLECTIONS_MAX: usize = 4;
+
+const TYPES: &str = "Polygon, MultiPolygon, Point, MultiPoint, LineString, MultiLineString or GeometryCollection";
+
+/// Counts the corners of all files.
+#[derive(Debug, Default)]
+pub(super) struct Budget(usize);
+
+impl Budget {
+    pub(super) fn take(&mut self, corners: usize) -> Result<(), Reason> {
+        self.0 += corners;
+        if self.0 <= CORNERS_MAX {
+            return Ok(());
+        }
+        Err(Reason::Limit {
+            what: "corners",
+            max: CORNERS_MAX,
+        })
+    }
+}
+
+/// The content of a geometry.
+#[derive(Debug, Default)]
+pub(super) struct Shapes {
+    pub(super) polygons: Vec<Outline>,
+    /// Circles, as polygons around them.
+    pub(super) circles: Vec<Outline>,
+    /// Lines that end where they begin.
+    pub(super) loops: Vec<Outline>,
+    pub(super) points: Vec<Point>,
+    pub(super) has_open_lines: bool,
+    /// It has a third coordinate or a `layer`.
+    pub(super) has_heights: bool,
+    /// A circle has its `layer` in feet.
+    pub(super) has_circle_in_feet: bool,
+}
+
+impl Shapes {
+    /// The shapes of a feature, or of a bare geometry.
+    pub(super) fn of(feature: &Object<'_>, budget: &mut Budget) -> Result<Self, Reason> {
+        let mut shapes = Self::default();
+        match feature.get("geometry") {
+            Some(geometry) => shapes.add(&geometry.object()?, budget, 0)?,
+            None if feature.text("type").is_some_and(|kind| normal(&kind) == "feature") => {}
+            None => shapes.add(feature, budget, 0)?,
+        }
+        Ok(shapes)
+    }
+
+    /// Adds a geometry of GeoJSON, or a horizontal projection of ED-269.
+    pub(super) fn add(&mut self, geometry: &Object<'_>, budget: &mut Budget, depth: usize) -> Result<(), Reason> {
+        check_crs(geometry)?;
+        self.has_heights |= geometry.has("layer");
+        let kind = geometry.required("type", TYPES)?;
+        let coordinates = || geometry.required("coordinates", "a list");
+        match normal(&kind.text().unwrap_or_default()).as_str() {
+            "point" | "circle" => self.add_point(geometry, 1.0, budget),
+            "polygon" => self.add_polygon(&coordinates()?, budget),
+            "multipolygon" => coordinates()?
+                .parts()?
+                .try_for_each(|part| self.add_polygon(&part, budget)),
+            "linestring" => self.add_line(&coordinates()?, budget),
+            "multilinestring" => coordinates()?
+                .parts()?
+                .try_for_each(|part| self.add_line(&part, budget)),
+            "multipoint" => {
+                let points = self.positions(&coordinates()?, budget)?;
+                self.points.extend(points);
+                Ok(())
+            }
+            "geometrycollection" if depth < COLLECTIONS_MAX => {
+                let mut parts = geometry.required("geometries", "a list")?.parts()?;
+                parts.try_for_each(|part| self.add(&part.object()?, budget, depth + 1))
+            }
+            "geometrycollection" => Err(kind.wrong("collections nested at most 4 deep")),
+            _ => Err(kind.wrong(TYPES)),
+        }
+    }
+
+    /// Adds a point, or a circle if it has a radius, whose unit is `unit_m` metres.
+    pub(super) fn add_point(&mut self, geometry: &Object<'_>, unit_m: f64, budget: &mut Budget) -> Result<(), Reason> {
+        let position = geometry.any(&["coordinates", "center"]);
+        let center = self.position(&position.ok_or_else(|| geometry.missing("coordinates", POSITION))?)?;
+        let extent = geometry.get("extent").map(|extent| extent.object()).transpose()?;
+        let is_circle = geometry.text("type").is_some_and(|kind| normal(&kind) == "circle");
+        if extent.is_none() && !is_circle && !geometry.has("radius") {
+            self.points.push(center);
+            return budget.take(1);
+        }
+        let radius = extent.as_ref().unwrap_or(geometry).required("radius", RADIUS)?;
+        let unit = geometry.get("layer").and_then(|layer| layer.object().ok()?.text("uom"));
+        self.has_circle_in_feet |= unit.is_some_and(|unit| normal(&unit) == "ft");
+        self.circles.push(circle(center, radius_m(&radius, unit_m)?, budget)?);
+        Ok(())
+    }
+
+    fn add_polygon(&mut self, rings: &Node<'_>, budget: &mut Budget) -> Result<(), Reason> {
+        let read = rings.parts()?.map(|node| ring(self.positions(&node, budget)?, &node));
+        let mut read = read.collect::<Result<Vec<_>, _>>()?.into_iter();
+        self.polygons.push(Outline {
+            vertices: read.next().ok_or_else(|| rings.wrong("a list of rings"))?,
+            holes: read.collect(),
+        });
+        Ok(())
+    }
+
+    fn add_line(&mut self, line: &Node<'_>, budget: &mut Budget) -> Result<(), Reason> {
+        let points = self.positions(line, budget)?;
+        let is_closed = points.first() == points.last();
+        match ring(points, line) {
+            Ok(vertices) if is_closed => self.loops.push(outline(vertices)),
+            _ => self.has_open_lines = true,
+        }
+        Ok(())
+    }
+
+    fn positions(&mut self, list: &Node<'_>, budget: &mut Budget) -> Result<Vec<Point>, Reason> {
+        let entries = list.parts()?;
+        budget.take(entries.size_hint().0)?;
+        entries.map(|entry| self.position(&entry)).collect()
+    }
+
+    fn position(&mut self, node: &Node<'_>) -> Result<Point, Reason> {
+        match node.parse::<Vec<f64>>(POSITION)?[..] {
+            [lon, lat, ref more @ ..] if more.len() <= 2 => {
+                self.has_heights |= !more.is_empty();
+                on_globe(Point::new(lat, lon), node)
+            }
+            _ => Err(node.wrong(POSITION)),
+        }
+    }
+}
+
+const POSITION: &str = "a position [longitude, latitude] of two numbers";
+const RADIUS: &str = "a radius of 5 m to 500 km, such as 300 (metres) or \"1.5 km\"";
+const DEGREES: &str = "degrees in WGS 84 (EPSG:4326), not a projection such as LV95 or UTM: convert the file with \
+    `ogr2ogr -t_srs EPSG:4326 city.geojson FILE`";
+
+pub(super) fn on_globe(point: Point, node: &Node<'_>) -> Result<Point, Reason> {
+    if point.is_on_globe() {
+        Ok(point)
+    } else if Point::new(point.lon, point.lat).is_on_globe() {
+        Err(node.wrong("a latitude from -90 to 90; longitude and latitude seem to be exchanged"))
+    } else if point.lat.abs().max(point.lon.abs()) > 1_000.0 {
+        Err(node.wrong(DEGREES))
+    } else {
+        Err(node.wrong("a longitude from -180 to 180, and a latitude from -90 to 90"))
+    }
+}
+
+/// The corners of a ring, whether it is closed or not, without repetitions.
+pub(super) fn ring(mut corners: Vec<Point>, node: &Node<'_>) -> Result<Vec<Point>, Reason> {
+    corners.dedup();
+    if corners.first() == corners.last() {
+        corners.pop();
+    }
+    if corners.len() < 3 {
+        return Err(node.wrong("a ring of at least 3 different corners"));
+    }
+    Ok(corners)
+}
+
+fn outline(vertices: Vec<Point>) -> Outline {
+    let holes = Vec::new();
+    Outline { vertices, holes }
+}
+
+/// A radius in metres. Without a unit of its own, its unit is `unit_m` metres.
+pub(super) fn radius_m(node: &Node<'_>, unit_m: f64) -> Result<f64, Reason> {
+    let text = node.text().unwrap_or_default().to_ascii_lowercase();
+    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let unit = UNITS.iter().find(|(unit, _)| *unit == &text[number.len()..]);
+    let metres = unit.zip(number.trim().parse::<f64>().ok());
+    let metres = metres.map(|((unit, m), number)| number * if unit.is_empty() { unit_m } else { *m });
+    metres
+        .filter(|m| RADIUS_M.contains(m))
+        .ok_or_else(|| node.wrong(RADIUS))
+}
+
+/// A polygon that contains the circle.
+pub(super) fn circle(center: Point, radius_m: f64, budget: &mut Budget) -> Result<Outline, Reason> {
+    let corners: u8 = if radius_m > LARGE_RADIUS_M { 64 } else { 32 };
+    budget.take(corners.into())?;
+    let reach_m = radius_m * ELLIPSOID_ALLOWANCE / (PI / f64::from(corners)).cos();
+    let corner = |index: u8| {
+        let bearing = 360.0 * f64::from(index) / f64::from(corners);
+        let corner = Haversine.destination(geo::Point::new(center.lon, center.lat), bearing, reach_m);
+        Point::new(corner.y(), lon_near(corner.x(), 0.0))
+    };
+    Ok(outline((0..corners).map(corner).collect()))
+}
+
+/// Rejects a `crs` other than WGS 84 and ETRS89, which differ by less than a metre.
+pub(super) fn check_crs(object: &Object<'_>) -> Result<(), Reason> {
+    let Some(crs) = object.get("crs") else { return Ok(()) };
+    let inner = || {
+        crs.object()
+            .ok()?
+            .get("properties")?
+            .object()
+            .ok()?
+            .any(&["name", "code"])
+    };
+    let node = inner().unwrap_or_else(|| crs.clone());
+    let name = normal(&node.text().unwrap_or_default());
+    let degrees = ["crs84", "crs84h", "wgs84", "4326", "4979", "4258"];
+    if degrees.iter().any(|code| name.ends_with(code)) {
+        Ok(())
+    } else {
+        Err(node.wrong(DEGREES))
+    }
+}

@@ -1,0 +1,211 @@
+//! Our own format: a whole city as `GET /zones` returns it, or some of its fields.
+
+use domain::city::Outline;
+use domain::geo::{Bounds, Point};
+use domain::zones::ZonesConfig;
+
+use super::geometry::{self, Budget};
+use super::json::{Node, Object};
+use super::reader::Reader;
+use super::times::PERIODS_MAX;
+use crate::FEATURES_MAX;
+use crate::error::{Error, Reason};
+use crate::found::{Role, Settings, Surface};
+use crate::place::Place;
+
+#[rustfmt::skip]
+const FIELDS: [&str; 12] = [
+    "name", "bounds", "bbox", "rows", "cols", "zones", "adjacency", "area", "chargers", "no_fly", "replace", "except",
+];
+const CHARGER_FIELDS: [&str; 6] = ["name", "pos", "lat", "lon", "lng", "slots"];
+const SURFACE_FIELDS: [&str; 6] = ["name", "vertices", "holes", "center", "radius_m", "valid"];
+
+const POINT: &str = "a place such as {\"lat\": 46.95, \"lon\": 7.44}";
+const BOUNDS: &str = "lat_min below lat_max and lon_min below lon_max, in degrees";
+const SIDE: &str = "a whole number from 1 to 32";
+const CELLS: &str = "the cells of the grid as `GET /zones` returns them; no-fly zones belong in no_fly";
+
+pub(super) fn read(reader: &mut Reader, city: &Object<'_>, place: &Place) -> Result<(), Error> {
+    let at = |reason: Reason| reason.at(place);
+    if let Some((got, _)) = city
+        .unknown(&FIELDS)
+        .into_iter()
+        .find(|(name, _)| name.starts_with("no_fly"))
+    {
+        return Err(at(Reason::Misspelt { got, meant: "no_fly" }));
+    }
+    reader.check_members(city, &FIELDS, &FIELDS, place).map_err(at)?;
+    if !FIELDS.iter().any(|field| city.has(field)) {
+        return Err(at(Reason::Nothing));
+    }
+    read_settings(&mut reader.found.settings, city, place).map_err(at)?;
+    for (list, role) in [
+        ("area", Role::Area),
+        ("chargers", Role::Charger),
+        ("no_fly", Role::Zone),
+    ] {
+        let entries = city.get(list).map(|node| node.one_or_more("features", FEATURES_MAX));
+        for (index, entry) in entries.transpose().map_err(at)?.into_iter().flatten().enumerate() {
+            let place = place.entry(list, index);
+            let entry = entry.rooted().object().map_err(|reason| reason.at(&place))?;
+            let place = reader.begin_feature(place, &entry)?;
+            let read = match role {
+                Role::Charger => read_charger(reader, &entry, &place),
+                Role::Area | Role::Zone => read_surface(reader, &entry, role, &place),
+            };
+            read.map_err(|reason| reason.at(&place))?;
+        }
+    }
+    Ok(())
+}
+
+fn read_settings(settings: &mut Settings, city: &Object<'_>, place: &Place) -> Result<(), Reason> {
+    if let Some(name) = city.get("name") {
+        settings.name = Some(name.parse("a text")?);
+    }
+    for (field, side) in [("rows", &mut settings.rows), ("cols", &mut settings.cols)] {
+        *side = city.get(field).map(|node| node.parse(SIDE)).transpose()?.or(*side);
+    }
+    if let Some(bounds) = bounds(city)?
+        && settings.bounds.replace((place.clone(), bounds)).is_some()
+    {
+        return Err(Reason::Value {
+            field: "bounds".to_owned(),
+            got: "given in two files".to_owned(),
+            expected: "one city",
+        });
+    }
+    if let Some(cells) = city.get("zones") {
+        settings.grid = Some(grid(settings, city, &cells)?);
+        // With its grid it is a whole city, in which an absent list is an empty one.
+        settings.replace = true;
+    }
+    if let Some(replace) = city.get("replace") {
+        settings.replace |= replace.parse::<bool>("true or false")?;
+    }
+    let except = city
+        .get("except")
+        .map(|list| list.one_or_more("exceptions", FEATURES_MAX));
+    for entry in except.transpose()?.unwrap_or_default() {
+        let label = entry
+            .text()
+            .ok_or_else(|| entry.wrong("the name, identifier or type of a zone"))?;
+        settings.except.push(label);
+    }
+    settings.lists_chargers |= city.has("chargers");
+    settings.lists_zones |= city.has("no_fly");
+    Ok(())
+}
+
+fn bounds(city: &Object<'_>) -> Result<Option<Bounds>, Reason> {
+    let (node, bounds) = match (city.get("bounds"), city.get("bbox")) {
+        (Some(node), _) => (node.clone(), node.parse(BOUNDS)?),
+        (None, Some(node)) => {
+            let [lon_min, lat_min, lon_max, lat_max] = node.parse("[west, south, east, north] in degrees")?;
+            let bounds = Bounds {
+                lat_min,
+                lat_max,
+                lon_min,
+                lon_max,
+            };
+            (node, bounds)
+        }
+        (None, None) => return Ok(None),
+    };
+    let is_on_globe =
+        bounds.lat_min >= -90.0 && bounds.lat_max <= 90.0 && bounds.lon_min >= -360.0 && bounds.lon_max <= 360.0;
+    if bounds.is_sound() && is_on_globe {
+        Ok(Some(bounds))
+    } else {
+        Err(node.wrong(BOUNDS))
+    }
+}
+
+fn grid(settings: &Settings, city: &Object<'_>, cells: &Node<'_>) -> Result<ZonesConfig, Reason> {
+    let zones = cells.parse(CELLS)?;
+    let (_, bounds) = settings.bounds.as_ref().ok_or_else(|| city.missing("bounds", BOUNDS))?;
+    let rows = settings.rows.ok_or_else(|| city.missing("rows", SIDE))?;
+    let cols = settings.cols.ok_or_else(|| city.missing("cols", SIDE))?;
+    let mut grid = ZonesConfig::build(*bounds, rows, cols).map_err(Reason::City)?;
+    grid.zones = zones;
+    if let Some(adjacency) = city.get("adjacency") {
+        grid.adjacency = adjacency.parse("the names of the neighbours of each cell")?;
+    }
+    grid.check().map_err(Reason::City)?;
+    Ok(grid)
+}
+
+fn read_charger(reader: &mut Reader, charger: &Object<'_>, place: &Place) -> Result<(), Reason> {
+    reader.check_members(charger, &CHARGER_FIELDS, &CHARGER_FIELDS, place)?;
+    let pos = match (charger.get("pos"), charger.get("lat")) {
+        (Some(pos), _) => point(&pos)?,
+        (None, Some(lat)) => geometry::on_globe(coordinates(charger)?, &lat)?,
+        (None, None) => return Err(charger.missing("pos", POINT)),
+    };
+    reader.add_charger(place, pos, charger.get("slots").as_ref())
+}
+
+fn read_surface(reader: &mut Reader, entry: &Object<'_>, role: Role, place: &Place) -> Result<(), Reason> {
+    reader.check_members(entry, &SURFACE_FIELDS, &SURFACE_FIELDS, place)?;
+    let periods = entry
+        .get("valid")
+        .map(|list| list.one_or_more("periods of one zone", PERIODS_MAX));
+    let periods = periods.transpose()?.unwrap_or_default().into_iter();
+    let valid = periods.map(|period| period.parse("a period with from and until in Unix seconds, and weekly windows"));
+    let surface = Surface {
+        place: place.clone(),
+        role: Some(role),
+        outlines: vec![outline(entry, &mut reader.budget)?],
+        valid: valid.collect::<Result<_, _>>()?,
+        ..Surface::default()
+    };
+    reader.add_surface(surface);
+    Ok(())
+}
+
+fn outline(entry: &Object<'_>, budget: &mut Budget) -> Result<Outline, Reason> {
+    let mut outline = match entry.get("center").filter(|_| !entry.has("vertices")) {
+        Some(center) => {
+            let radius_m = geometry::radius_m(&entry.required("radius_m", "the radius in metres")?, 1.0)?;
+            geometry::circle(point(&center)?, radius_m, budget)?
+        }
+        None => Outline {
+            vertices: ring(
+                &entry.required("vertices", "a list of corners, or center and radius_m")?,
+                budget,
+            )?,
+            holes: Vec::new(),
+        },
+    };
+    if let Some(holes) = entry.get("holes") {
+        outline.holes = holes
+            .parts()?
+            .map(|hole| ring(&hole, budget))
+            .collect::<Result<_, _>>()?;
+    }
+    Ok(outline)
+}
+
+fn ring(list: &Node<'_>, budget: &mut Budget) -> Result<Vec<Point>, Reason> {
+    let corners = list.parts()?;
+    budget.take(corners.size_hint().0)?;
+    geometry::ring(corners.map(|corner| point(&corner)).collect::<Result<_, _>>()?, list)
+}
+
+fn point(node: &Node<'_>) -> Result<Point, Reason> {
+    // A list is rejected, because it does not say which number is the latitude.
+    if !node.is_object() {
+        return Err(node.wrong(POINT));
+    }
+    let point = node.parse(POINT).or_else(|_| coordinates(&node.object()?))?;
+    geometry::on_globe(point, node)
+}
+
+fn coordinates(object: &Object<'_>) -> Result<Point, Reason> {
+    const DEGREES: &str = "a number of degrees";
+    let lon = object
+        .any(&["lon", "lng"])
+        .ok_or_else(|| object.missing("lon", DEGREES))?;
+    let lat = object.required("lat", DEGREES)?;
+    Ok(Point::new(lat.number(DEGREES)?, lon.number(DEGREES)?))
+}

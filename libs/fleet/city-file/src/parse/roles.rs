@@ -1,0 +1,80 @@
+//! The words by which a feature or a file says what it is.
+
+use super::json::{Object, normal, resembling};
+use crate::error::Reason;
+use crate::found::Role;
+use crate::place::shown;
+
+const AREA: [&str; 8] = [
+    "area",
+    "service_area",
+    "served_area",
+    "delivery_area",
+    "operating_area",
+    "city",
+    "city_area",
+    "boundary",
+];
+const CHARGER: [&str; 5] = ["charger", "chargers", "charging_station", "charge_point", "depot"];
+const ZONE: [&str; 4] = ["no_fly", "no_fly_zone", "zone", "zones"];
+
+/// Parts of a name that mark a zone.
+const ZONE_PARTS: [&str; 5] = ["nofly", "nfz", "geozone", "restricted", "prohibited"];
+
+/// Properties that hold a role, and nothing else.
+const OWN_KEYS: [&str; 2] = ["kind", "role"];
+
+/// Properties that may hold a role, or anything else.
+const SHARED_KEYS: [&str; 4] = ["type", "category", "layer", "amenity"];
+
+/// What the properties of a feature say that it is.
+pub(super) enum Stated {
+    Role(Role),
+    /// A `kind` that means nothing here.
+    Unknown(String),
+    Nothing,
+}
+
+fn of_word(word: &str) -> Option<Role> {
+    let word = normal(word);
+    let is_among = |words: &[&str]| words.iter().any(|known| normal(known) == word);
+    if is_among(&ZONE) || ZONE_PARTS.iter().any(|part| word.contains(part)) {
+        Some(Role::Zone)
+    } else if is_among(&AREA) {
+        Some(Role::Area)
+    } else {
+        is_among(&CHARGER).then_some(Role::Charger)
+    }
+}
+
+/// What the name of a file or a collection suggests.
+pub(super) fn of_file_name(name: &str) -> Option<Role> {
+    of_word(name).or_else(|| normal(name).ends_with("zones").then_some(Role::Zone))
+}
+
+/// What the name of a polygon says, such as "Service area" or "No-fly: hospital". "City" may as well be a quarter.
+pub(super) fn of_polygon_name(name: &str) -> Option<Role> {
+    of_word(name).filter(|role| *role != Role::Charger && normal(name) != "city")
+}
+
+pub(super) fn stated(properties: &Object<'_>) -> Result<Stated, Reason> {
+    let own = OWN_KEYS.iter().find_map(|key| properties.text(key));
+    if let Some(role) = own.as_deref().and_then(of_word) {
+        return Ok(Stated::Role(role));
+    }
+    if let Some(kind) = own {
+        let got = shown(&kind);
+        return match resembling(&normal(&kind), &["area", "charger", "no_fly", "no_fly_zone"]) {
+            Some(meant) => Err(Reason::Misspelt { got, meant }),
+            None => Ok(Stated::Unknown(got)),
+        };
+    }
+    let flags = [("no_fly", Role::Zone), ("area", Role::Area), ("charger", Role::Charger)];
+    let flagged = flags
+        .into_iter()
+        .find_map(|(key, role)| properties.get(key)?.is_true().then_some(role));
+    // In OpenStreetMap a nature reserve has `"type": "boundary"` too.
+    let words = SHARED_KEYS.iter().filter_map(|key| properties.text(key));
+    let named = || words.filter(|word| word != "boundary").find_map(|word| of_word(&word));
+    Ok(flagged.or_else(named).map_or(Stated::Nothing, Stated::Role))
+}
