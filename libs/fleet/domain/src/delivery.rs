@@ -177,6 +177,10 @@ pub struct Delivery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub reason: Option<String>,
+    /// The words of the operator who ended it after the pick-up, as failed or as delivered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", example = "handed over at the gate")]
+    pub operator_note: Option<String>,
     /// How urgent it is; absent means normal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Priority")]
@@ -268,7 +272,7 @@ pub enum TransitionError {
         status: DeliveryStatus,
     },
     /// Right status, wrong leg (the parcel is, or is not yet, on board).
-    #[error("delivery {id}: {transition} needs leg {expected}, it is {leg:?}")]
+    #[error("delivery {id}: cannot {transition}, because {}", parcel_state(*leg))]
     Leg {
         /// Which delivery.
         id: String,
@@ -279,6 +283,13 @@ pub enum TransitionError {
         /// The leg it has.
         leg: Option<Leg>,
     },
+}
+
+const fn parcel_state(leg: Option<Leg>) -> &'static str {
+    match leg {
+        Some(Leg::ToDestination) => "the parcel is on board",
+        Some(Leg::ToOrigin) | None => "the parcel is not picked up yet",
+    }
 }
 
 impl Delivery {
@@ -303,6 +314,7 @@ impl Delivery {
             cancelled_at: None,
             failed_at: None,
             reason: None,
+            operator_note: None,
             priority: order.priority,
             deadline: order.deadline,
             pickup_eta: None,
@@ -357,6 +369,12 @@ impl Delivery {
         }
     }
 
+    /// Whether its parcel is picked up and has not arrived.
+    #[must_use]
+    pub fn is_on_board(&self) -> bool {
+        self.status.has_drone() && self.leg == Some(Leg::ToDestination)
+    }
+
     /// pending → assigned to `drone_id`, leg to the origin.
     ///
     /// # Errors
@@ -397,7 +415,7 @@ impl Delivery {
     /// [`TransitionError::Status`] unless in flight, [`TransitionError::Leg`] unless flying to the origin.
     pub fn at_origin(&self, now: f64) -> Result<Self, TransitionError> {
         self.need("at_origin", "in_flight", &[DeliveryStatus::InFlight])?;
-        self.need_leg("at_origin", "to_origin", Some(Leg::ToOrigin))?;
+        self.need_leg("pick up", "to_origin", Some(Leg::ToOrigin))?;
         Ok(Self {
             leg: Some(Leg::ToDestination),
             picked_up_at: Some(now),
@@ -485,7 +503,7 @@ impl Delivery {
     pub fn take_back(&self, now: f64) -> Result<Self, TransitionError> {
         let flying = [DeliveryStatus::Assigned, DeliveryStatus::InFlight];
         self.need("take_back", "assigned or in_flight", &flying)?;
-        self.need_not_picked_up("take_back")?;
+        self.need_not_picked_up("take back")?;
         let next = Self {
             status: DeliveryStatus::Pending,
             drone_id: None,
@@ -551,6 +569,11 @@ impl Delivery {
             expected,
             leg: self.leg,
         })
+    }
+
+    pub(crate) fn need_on_board(&self, transition: &'static str) -> Result<(), TransitionError> {
+        self.need_open(transition)?;
+        self.need_leg(transition, "to_destination", Some(Leg::ToDestination))
     }
 
     fn need_not_picked_up(&self, transition: &'static str) -> Result<(), TransitionError> {

@@ -3,8 +3,8 @@
 //! Promises: the JSON shape of the keys [`crate::keys::drone`], with fields this code does not know carried along unchanged;
 //! `status == busy` exactly when `current_delivery` is set, after every transition. The dispatcher owns `status`, `current_delivery`,
 //! `charge_at`, `top_up` and the `feas_…` fields; the simulator owns `pos`, `battery`, `at_charge`, `seen_at`, `charge_since` and
-//! `charge_queue` (whichever of them ends the charging clears the last two). Each writes by CAS from what it read, and changes only its own
-//! fields.
+//! `charge_queue` (whichever of them ends the charging clears the last two). An operator sets `out_of_service` and `recall`
+//! ([`crate::control`]). Each writes by CAS from what it read, and changes only its own fields.
 //!
 //! ```text
 //! inactive ⇄ idle ⇄ busy     idle → charging → idle     idle, charging → retiring → inactive     charging to top up → busy
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 pub use crate::class::DroneType;
+use crate::control::{OutOfService, Recall};
 use crate::energy::FULL_PCT;
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
@@ -116,6 +117,14 @@ pub struct Drone {
     /// Whether it charges only to use idle time. Such a drone may be given an order at any moment.
     #[serde(default, skip_serializing_if = "is_false")]
     pub top_up: bool,
+    /// Present while it is out of service: it gets no order, and autoscaling leaves it alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "OutOfService")]
+    pub out_of_service: Option<OutOfService>,
+    /// Present from a recall until it arrives at the charger. It gets no order meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Recall")]
+    pub recall: Option<Recall>,
     /// When it came to the charge point at which it charges or waits for a slot, Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
@@ -159,7 +168,7 @@ pub enum DroneError {
         status: DroneStatus,
     },
     /// It holds another delivery, or none.
-    #[error("drone {id}: holds delivery {found:?}, not {expected}")]
+    #[error("drone {id}: holds delivery {}, not {expected}", found.as_deref().unwrap_or("none"))]
     OtherDelivery {
         /// Which drone.
         id: String,
@@ -167,6 +176,12 @@ pub enum DroneError {
         found: Option<String>,
         /// The delivery that was meant.
         expected: String,
+    },
+    /// An operator keeps it from getting orders.
+    #[error("drone {id}: is out of service or recalled")]
+    Withheld {
+        /// Which drone.
+        id: String,
     },
     /// The drone has reported since it was found to be silent.
     #[error("drone {id}: is not silent any more")]
@@ -216,6 +231,8 @@ impl Drone {
             freeze_until: None,
             charge_at: None,
             top_up: false,
+            out_of_service: None,
+            recall: None,
             charge_since: None,
             charge_queue: None,
             seen_at: None,
@@ -328,8 +345,11 @@ impl Drone {
     /// idle, or charging to top up → busy with `delivery_id`. Clears the list of infeasible orders.
     ///
     /// # Errors
-    /// [`DroneError::Status`] from any other status.
+    /// [`DroneError::Status`] from any other status, [`DroneError::Withheld`] when it is out of service or recalled.
     pub fn take(&self, delivery_id: &str) -> Result<Self, DroneError> {
+        if self.is_withheld() {
+            return Err(DroneError::Withheld { id: self.id.clone() });
+        }
         if !self.is_topping_up() {
             self.need("take", "idle, or charging to top up", &[DroneStatus::Idle])?;
         }
@@ -509,7 +529,7 @@ impl Drone {
         (self.status == DroneStatus::Busy) == self.current_delivery.is_some()
     }
 
-    fn with_status(&self, status: DroneStatus) -> Self {
+    pub(crate) fn with_status(&self, status: DroneStatus) -> Self {
         let next = match status {
             DroneStatus::Charging | DroneStatus::Retiring => self.clone(),
             _ => self.placed(None),
@@ -529,7 +549,12 @@ impl Drone {
         }
     }
 
-    fn need(&self, change: &'static str, expected: &'static str, from: &[DroneStatus]) -> Result<(), DroneError> {
+    pub(crate) fn need(
+        &self,
+        change: &'static str,
+        expected: &'static str,
+        from: &[DroneStatus],
+    ) -> Result<(), DroneError> {
         if from.contains(&self.status) {
             return Ok(());
         }
@@ -555,7 +580,7 @@ impl Drone {
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "as serde calls it")]
-const fn is_false(flag: &bool) -> bool {
+pub(crate) const fn is_false(flag: &bool) -> bool {
     !*flag
 }
 

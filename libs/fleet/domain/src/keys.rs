@@ -17,6 +17,9 @@ pub const DELIVERIES_INDEX_MAX: usize = 1_000;
 /// Key that exists while a dispatcher runs and reaches the KV. It expires a few seconds after the last one has stopped.
 pub const DISPATCHER_ALIVE: &str = "dispatcher_alive";
 
+/// Key that exists while the whole fleet is out of service ([`crate::control::OutOfService`]).
+pub const FLEET_OUT_OF_SERVICE: &str = "fleet_out_of_service";
+
 /// Key of the counts of the orders that were removed from the KV ([`crate::removed::Removed`]).
 pub const REMOVED_DELIVERIES: &str = "stats:deliveries:removed";
 

@@ -11,6 +11,7 @@
 pub mod chargers;
 pub mod city;
 mod class;
+pub mod control;
 pub mod delivery;
 pub mod drone;
 pub mod energy;

@@ -1,0 +1,206 @@
+//! What an operator can do: take drones out of service, call one back to a charger, and end a delivery after its pick-up.
+//!
+//! The first two are marks on a drone's record, beside its status. [`Drone::take`] rejects a marked drone, and an assignment is a
+//! compare-and-swap of the same record, so the two cannot overtake each other. Where a drone flies still follows from `status`,
+//! `charge_at` and its order alone.
+
+pub mod requests;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use self::requests::{Ending, Note};
+use crate::delivery::{Delivery, DeliveryStatus, TransitionError};
+use crate::drone::{Drone, DroneError, DroneStatus, is_false};
+use crate::geo::Point;
+
+/// `reason`: an operator ended it after the pick-up.
+pub const REASON_ENDED_BY_OPERATOR: &str = "ended_by_operator";
+
+/// `reason`: an operator called its drone back with the parcel on board.
+pub const REASON_DRONE_RECALLED: &str = "drone_recalled";
+
+/// Since when and why a drone or the fleet gets no orders.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct OutOfService {
+    /// Unix seconds.
+    #[serde(default)]
+    pub since: f64,
+    /// The operator's words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", example = "rotor check")]
+    pub reason: Option<String>,
+    /// Whether this is the stop of the whole fleet. A drone that was taken out by itself does not have it.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub fleet: bool,
+}
+
+impl OutOfService {
+    /// Reads the value of [`crate::keys::FLEET_OUT_OF_SERVICE`]. Any value counts as a stop, because flying on is the greater risk.
+    #[must_use]
+    pub fn of_fleet(value: Value) -> Self {
+        Self {
+            fleet: true,
+            ..serde_json::from_value(value).unwrap_or_default()
+        }
+    }
+
+    /// The mark after another request to stop. A repeated request keeps the time, and the reason unless it gives a new one.
+    #[must_use]
+    pub fn renewed(earlier: Option<&Self>, reason: Option<&Note>, fleet: bool, now: f64) -> Self {
+        let earlier = earlier.filter(|earlier| earlier.fleet == fleet);
+        Self {
+            since: earlier.map_or(now, |earlier| earlier.since),
+            reason: reason.map(Note::to_string).or_else(|| earlier?.reason.clone()),
+            fleet,
+        }
+    }
+}
+
+/// An operator's call back to a charger. It is removed when the drone arrives.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Recall {
+    /// Unix seconds.
+    pub since: f64,
+    /// The charger that the operator chose; absent for the nearest one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Point")]
+    pub charger: Option<Point>,
+}
+
+impl Drone {
+    /// Whether an operator keeps it from getting orders: it is out of service or recalled.
+    #[must_use]
+    pub const fn is_withheld(&self) -> bool {
+        self.out_of_service.is_some() || self.recall.is_some()
+    }
+
+    /// Whether it was taken out of service by itself, and not only with the fleet.
+    #[must_use]
+    pub fn is_out_by_itself(&self) -> bool {
+        self.out_of_service.as_ref().is_some_and(|mark| !mark.fleet)
+    }
+
+    /// Out of service by itself, in any status.
+    #[must_use]
+    pub fn taken_out(&self, reason: Option<&Note>, now: f64) -> Self {
+        self.marked(Some(OutOfService::renewed(
+            self.out_of_service.as_ref(),
+            reason,
+            false,
+            now,
+        )))
+    }
+
+    /// With this mark instead of the one it has.
+    #[must_use]
+    pub fn marked(&self, out_of_service: Option<OutOfService>) -> Self {
+        Self {
+            out_of_service,
+            ..self.clone()
+        }
+    }
+
+    /// Whether its mark agrees with `stop`, the stop of the whole fleet. A mark of its own always does, and outlasts the stop.
+    #[must_use]
+    pub fn follows_fleet(&self, stop: Option<&OutOfService>) -> bool {
+        self.is_out_by_itself() || self.out_of_service.as_ref() == stop
+    }
+
+    /// Called back to `charger`, or to the nearest. It keeps its status until [`Self::sent_home`].
+    #[must_use]
+    pub fn recalled(&self, charger: Option<Point>, now: f64) -> Self {
+        let since = self.recall.map_or(now, |earlier| earlier.since);
+        Self {
+            recall: Some(Recall { since, charger }),
+            ..self.clone()
+        }
+    }
+
+    /// idle or charging → charging at `charger`; inactive or retiring → retiring there, so that a parked drone is parked again.
+    ///
+    /// # Errors
+    /// [`DroneError::Status`] when it is busy or lost.
+    pub fn sent_home(&self, charger: Point) -> Result<Self, DroneError> {
+        use DroneStatus::{Charging, Idle, Inactive, Retiring};
+        self.need(
+            "sending home",
+            "idle, charging, inactive or retiring",
+            &[Idle, Charging, Inactive, Retiring],
+        )?;
+        let status = if self.status.is_active() { Charging } else { Retiring };
+        let next = Self {
+            charge_at: Some(charger),
+            recall: self.recall.map(|recall| Recall {
+                charger: recall.charger.filter(|chosen| *chosen == charger),
+                ..recall
+            }),
+            ..self.with_status(status)
+        };
+        // A place in a queue is valid only at its own charger.
+        Ok(if self.pos.is_at_charge(charger) {
+            next
+        } else {
+            next.placed(None)
+        })
+    }
+
+    /// The charger that it was sent to and does not leave for an order.
+    #[must_use]
+    pub fn home(&self) -> Option<Point> {
+        let is_sent = matches!(self.status, DroneStatus::Charging | DroneStatus::Retiring) && !self.top_up;
+        self.charge_at.filter(|_| is_sent)
+    }
+
+    /// Without its recall, if it stands at the charger. It then charges like any other drone.
+    #[must_use]
+    pub fn arrived_home(&self) -> Option<Self> {
+        let is_there = self.recall.is_some() && self.home().is_some_and(|home| self.pos.is_at_charge(home));
+        is_there.then(|| Self {
+            recall: None,
+            ..self.clone()
+        })
+    }
+
+    /// Without its recall. A drone on its way flies on, so that it is not left in the air, but may be given an order at once.
+    #[must_use]
+    pub fn recall_cancelled(&self) -> Self {
+        Self {
+            recall: None,
+            top_up: self.top_up || (self.recall.is_some() && self.status == DroneStatus::Charging),
+            ..self.clone()
+        }
+    }
+}
+
+impl Delivery {
+    /// With the parcel on board → delivered, or failed with `reason`, and with the operator's words.
+    ///
+    /// # Errors
+    /// [`TransitionError`] unless the parcel is on board.
+    pub fn end(&self, ending: Ending, reason: &str, note: &Note, now: f64) -> Result<Self, TransitionError> {
+        self.need_on_board("end")?;
+        let ended = match ending {
+            Ending::Delivered => self.arrive(now)?,
+            Ending::Failed => self.fail(reason, now)?,
+        };
+        Ok(Self {
+            operator_note: Some(note.to_string()),
+            ..ended
+        })
+    }
+
+    /// Whether an operator has ended it in this way.
+    #[must_use]
+    pub fn was_ended_as(&self, ending: Ending) -> bool {
+        let status = match ending {
+            Ending::Delivered => DeliveryStatus::Delivered,
+            Ending::Failed => DeliveryStatus::Failed,
+        };
+        self.status == status && self.operator_note.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests;

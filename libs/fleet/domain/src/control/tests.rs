@@ -1,0 +1,96 @@
+use serde_json::json;
+
+use super::OutOfService;
+use super::requests::{ChargerChoice, ChargerError, NOTE_MAX_CHARS, Note, NoteError};
+use crate::city::Charger;
+use crate::drone::{Drone, DroneError, DroneStatus};
+use crate::geo::Point;
+use crate::zones::ZonesConfig;
+
+fn rome() -> ZonesConfig {
+    ZonesConfig::rome(2, 2).unwrap()
+}
+
+#[test]
+fn a_withheld_drone_takes_no_order() {
+    let drone = Drone::new(1, &rome());
+    for withheld in [drone.taken_out(None, 1.0), drone.recalled(None, 1.0)] {
+        assert!(matches!(withheld.take("a"), Err(DroneError::Withheld { .. })));
+    }
+    let stored = json!(drone);
+    assert!(stored.get("out_of_service").is_none() && stored.get("recall").is_none());
+}
+
+#[test]
+fn a_repeated_request_keeps_time_and_reason_but_not_those_of_the_fleet() {
+    let (drone, rotor) = (Drone::new(1, &rome()), "rotor".parse().unwrap());
+    let first = drone.taken_out(Some(&rotor), 1.0);
+    assert_eq!(first.taken_out(None, 2.0), first);
+    let stop = OutOfService::of_fleet(json!({"since": 1, "reason": "wind"}));
+    let own = drone.marked(Some(stop)).taken_out(None, 2.0).out_of_service.unwrap();
+    assert_eq!(json!(own), json!({"since": 2.0}));
+}
+
+#[test]
+fn any_stored_value_stops_the_fleet() {
+    for value in [json!(true), json!("storm"), json!({"since": "today"})] {
+        assert!(OutOfService::of_fleet(value).fleet);
+    }
+}
+
+#[test]
+fn a_parked_drone_is_parked_again_after_a_recall() {
+    let zones = rome();
+    let parked = Drone {
+        status: DroneStatus::Inactive,
+        ..Drone::new(1, &zones)
+    };
+    let there = zones.zones[1].charge;
+    let sent = parked.recalled(Some(there), 1.0).sent_home(there).unwrap();
+    assert_eq!((sent.status, sent.home()), (DroneStatus::Retiring, Some(there)));
+    assert_eq!(sent.arrived_home(), None);
+    assert_eq!(sent.moved(there, 80.0, true).arrived_home().unwrap().recall, None);
+}
+
+#[test]
+fn a_note_is_one_short_line() {
+    assert_eq!(" è rotto ".parse::<Note>().unwrap().to_string(), "è rotto");
+    assert!("è".repeat(NOTE_MAX_CHARS).parse::<Note>().is_ok());
+    let long = "x".repeat(NOTE_MAX_CHARS + 1);
+    for (text, error) in [
+        (" \n", NoteError::Blank),
+        (long.as_str(), NoteError::Long(NOTE_MAX_CHARS + 1)),
+        ("a\0b", NoteError::Control('\0')),
+    ] {
+        assert_eq!(text.parse::<Note>(), Err(error));
+    }
+}
+
+#[test]
+fn a_charger_is_found_by_name_or_position() {
+    let name = |name: &str| ChargerChoice::Name(name.to_owned());
+    let mut zones = rome();
+    assert_eq!(name("Zone 3").find(&zones), Ok(zones.zones[3].charge));
+    let charger = |name: Option<&str>, lat| Charger {
+        name: name.map(str::to_owned),
+        pos: Point::new(lat, 12.5),
+        slots: None,
+    };
+    zones.chargers = vec![
+        charger(Some("Città"), 41.81),
+        charger(Some("Roof"), 41.82),
+        charger(Some("Roof"), 41.83),
+        charger(None, 41.84),
+    ];
+    assert_eq!(name("CITTÀ").find(&zones), Ok(zones.chargers[0].pos));
+    let near = ChargerChoice::Position(Point::new(41.8401, 12.5));
+    assert_eq!(near.find(&zones), Ok(zones.chargers[3].pos));
+    assert!(matches!(
+        name("roof").find(&zones),
+        Err(ChargerError::Ambiguous { count: 2, .. })
+    ));
+    assert_eq!(
+        name("zone 3").find(&zones).unwrap_err().to_string(),
+        r#"got "zone 3"; expected one of "Città", "Roof", "Roof", 41.84,12.5"#
+    );
+}
