@@ -1,9 +1,12 @@
 //! Measures how long the dispatcher takes to plan, from records to assignments: `cargo bench -p dispatcher --bench plan`.
 //!
 //! Places are spread evenly over the city, and drones have three classes and full batteries. The output is the minimum and the median
-//! wall-clock time of several plans.
+//! wall-clock time of several plans. The cases of [`national`] follow; with the argument `national` only they run.
 
 #![expect(clippy::print_stdout, reason = "the result of a measurement")]
+
+#[path = "plan/national.rs"]
+mod national;
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -110,6 +113,13 @@ fn case(name: &str, waiting: usize, fleet: usize, (fetching, loaded): (usize, us
 }
 
 fn main() {
+    if !std::env::args().any(|argument| argument == "national") {
+        without_zones();
+    }
+    national::run(&rules(500, 3));
+}
+
+fn without_zones() {
     let (usual, all) = (500, 10_000);
     println!("{:<64}{:>8}{:>8}", "", "least", "median");
     case(

@@ -23,17 +23,26 @@ pub fn flying(order: &Delivery, drone: &Drone, now: f64, zones: &ZonesConfig, ru
     let km_per_min = rules.pace.km_per_min(drone.kind);
     let frozen_sec = drone.freeze_until.map_or(0.0, |until| (until - now).max(0.0));
     let after = |km: f64| now + frozen_sec + rules.pace.clock_sec(km / km_per_min);
-    if order.leg == Some(Leg::ToDestination) {
-        return Outlook {
-            delivery_at: Some(after(zones.way_km(drone.pos, order.destination))),
-            ..Outlook::default()
-        };
+    let pickup_km = (order.leg != Some(Leg::ToDestination)).then(|| zones.way_km(drone.pos, order.origin));
+    let delivery_km = pickup_km.map_or_else(
+        || zones.way_km(drone.pos, order.destination),
+        |km| km + zones.way_km(order.origin, order.destination),
+    );
+    if delivery_km.is_infinite() {
+        return without_way();
     }
-    let pickup_km = zones.way_km(drone.pos, order.origin);
     Outlook {
-        pickup_at: Some(after(pickup_km)),
-        delivery_at: Some(after(pickup_km + zones.way_km(order.origin, order.destination))),
+        pickup_at: pickup_km.map(after),
+        delivery_at: Some(after(delivery_km)),
         waits_for: None,
+    }
+}
+
+/// The outlook of an order that no-fly zones cut off from its drone, or from all drones.
+fn without_way() -> Outlook {
+    Outlook {
+        waits_for: Some("no way around the no-fly zones".to_owned()),
+        ..Outlook::default()
     }
 }
 
@@ -129,6 +138,9 @@ impl<'a> Schedule<'a> {
 
     fn outlook(&mut self, order: &Delivery, drone: usize, waits_for: String) -> Outlook {
         let (pickup_min, delivery_min) = self.take(order, drone);
+        if !delivery_min.is_finite() {
+            return without_way();
+        }
         let at = |minutes: f64| self.snapshot.now + self.rules.pace.clock_sec(minutes);
         Outlook {
             pickup_at: Some(at(pickup_min)),
@@ -139,18 +151,37 @@ impl<'a> Schedule<'a> {
 
     fn unserved(&mut self, order: &Delivery) -> Outlook {
         let class = order.drone_type();
-        let carriers = (0..self.fleet.len()).filter(|&drone| self.rules.carries(self.fleet[drone].record.kind, class));
-        let first = carriers
-            .map(|drone| (self.at_origin(order, drone).free_in_min, drone))
-            .min_by(|a, b| a.0.total_cmp(&b.0));
-        let Some((_, drone)) = first else {
+        let Some((arrival_min, drone)) = self.first_at_origin(order) else {
             return Outlook {
                 waits_for: Some(format!("no {} drone in service", class.name())),
                 ..Outlook::default()
             };
         };
+        if arrival_min.is_infinite() {
+            return without_way();
+        }
         let why = self.why_not_now(order, drone);
         self.outlook(order, drone, why)
+    }
+
+    /// The drone that could be first at the pick-up of `order`, and in how many minutes of flight.
+    fn first_at_origin(&self, order: &Delivery) -> Option<(f64, usize)> {
+        // No drone is there sooner than by the straight line, so most need no way searched.
+        let bound = |(drone, forecast): (usize, &Forecast<'_>)| {
+            let kind = forecast.record.kind;
+            let straight_min = || forecast.at.distance_km(order.origin) / self.rules.pace.km_per_min(kind);
+            (self.rules.carries(kind, order.drone_type())).then(|| (forecast.free_in_min + straight_min(), drone))
+        };
+        let bounds: Vec<(f64, usize)> = self.fleet.iter().enumerate().filter_map(bound).collect();
+        let arrival = |drone: usize| (self.at_origin(order, drone).free_in_min, drone);
+        let likeliest = bounds.iter().min_by(|a, b| a.0.total_cmp(&b.0))?.1;
+        let mut first = arrival(likeliest);
+        for bound in bounds {
+            if bound < first && bound.1 != likeliest {
+                first = Some(arrival(bound.1)).filter(|other| *other < first).unwrap_or(first);
+            }
+        }
+        Some(first)
     }
 
     fn why_not_now(&self, order: &Delivery, drone: usize) -> String {

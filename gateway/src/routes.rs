@@ -149,7 +149,7 @@ fn delivery_routes() -> [Route<Arc<App>>; 5] {
             .doc("getRoute", "Get a parcel's route")
             .example("id", EXAMPLE_ID)
             .returns(200, "The route around the current no-fly zones")
-            .errors(&[404, 422]),
+            .errors(&[404, 409, 422]),
     ]
 }
 
@@ -277,6 +277,10 @@ async fn delivery_route(
     } = serde_json::from_str(record.get())
         .map_err(|error| ApiError::internal(format!("the record of delivery {id} cannot be read: {error}")))?;
     let way = app.zones.known().no_fly.way(origin, destination);
+    if !way.exists() {
+        let detail = format!("delivery {id} has no route: no-fly zones enclose its origin or its destination");
+        return Err(ApiError::new(StatusCode::CONFLICT, detail));
+    }
     let points = [&[origin], way.bends(), &[destination]].concat();
     Ok(Json(DeliveryRoute { km: way.km(), points }))
 }

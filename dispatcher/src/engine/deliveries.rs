@@ -1,8 +1,10 @@
 //! Changes deliveries: fails those that no drone can fly, advances those whose drone has made progress, and cleans up after ended ones.
 
 use domain::delivery::{Delivery, DeliveryStatus, REASON_NO_FLY_ZONE, REASON_OUT_OF_AREA, REASON_OUT_OF_RANGE};
+use domain::energy::loaded_and_home_km;
 use domain::events::DeliveryEvent;
 use domain::keys;
+use domain::zones::ZonesConfig;
 use kv_client::{KvError, Swap, op};
 
 use super::Engine;
@@ -33,6 +35,14 @@ impl Transition {
     }
 }
 
+/// Whether an end of `order` lies in a no-fly zone, or zones cut the ends off from each other or from all charge points.
+fn is_cut_off(order: &Delivery, zones: &ZonesConfig) -> bool {
+    let is_inside = |end| zones.no_fly.zone_of(end).is_some();
+    is_inside(order.origin)
+        || is_inside(order.destination)
+        || loaded_and_home_km(order.origin, order.destination, zones).is_infinite()
+}
+
 impl Engine {
     /// Checks each new order once, and again when the zones change. An order outside the area, in a no-fly zone or beyond every drone's
     /// range fails at once instead of waiting for ever. Any other order is marked as flyable.
@@ -44,10 +54,7 @@ impl Engine {
             let record = &order.stored.record;
             let reason = if zones.zone_of(record.origin).is_none() || zones.zone_of(record.destination).is_none() {
                 REASON_OUT_OF_AREA
-            } else if [record.origin, record.destination]
-                .iter()
-                .any(|end| zones.no_fly.zone_of(*end).is_some())
-            {
+            } else if is_cut_off(record, zones) {
                 REASON_NO_FLY_ZONE
             } else if !energy.could_ever_fly(record.origin, record.destination, zones) {
                 REASON_OUT_OF_RANGE

@@ -9,7 +9,7 @@ use dispatch_policies::policy::greedy::take_best;
 use domain::drone::{Drone, DroneType};
 use domain::energy::loaded_and_home_km;
 
-use super::{Assignment, Plan, Snapshot, fitness, is_free};
+use super::{Assignment, Plan, Score, Snapshot, fitness, is_free, score};
 use crate::rules::Rules;
 
 /// The plan.
@@ -36,13 +36,23 @@ pub(super) fn plan<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Plan<'a> {
         *seen += 1;
         // Computed once, so that most drones cost one distance.
         let loaded_km = loaded_and_home_km(order.origin, order.destination, snapshot.zones);
+        let mut best_score: Option<Score> = None;
         let best = take_best(free.entry(kind).or_default(), |&drone| {
-            let km = snapshot.zones.way_km(drone.pos, order.origin) + loaded_km;
-            if !rules.energy.feasible(drone.battery, km) {
+            let straight_km = drone.pos.distance_km(order.origin);
+            if !rules.energy.feasible(drone.battery, straight_km + loaded_km) {
                 plan.misses.entry(&drone.id).or_default().push(&order.id);
                 return None;
             }
-            fitness(drone, order, snapshot.now, snapshot.zones, rules).ok()
+            // Only a drone that would be the best so far by the straight line needs its way searched.
+            let is_better = |score: &Score| best_score.is_none_or(|best| score.best_first(&best).is_lt());
+            if !is_better(&score(drone, order, straight_km, snapshot.zones, rules)) {
+                return None;
+            }
+            let found = fitness(drone, order, snapshot.now, snapshot.zones, rules)
+                .ok()
+                .filter(is_better);
+            best_score = found.or(best_score);
+            found
         });
         match best {
             Some(drone) => plan.assignments.push(Assignment {

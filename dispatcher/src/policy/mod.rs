@@ -61,7 +61,7 @@ pub struct Plan<'a> {
     pub promised: Vec<Promise>,
     /// Orders that were looked at and got no drone, oldest first.
     pub unserved: Vec<&'a Delivery>,
-    /// Per idle drone, the orders it has too little battery for.
+    /// Per idle drone, the orders it has too little battery for, even by the straight line to the pick-up.
     pub misses: BTreeMap<&'a str, Vec<&'a str>>,
     /// Set if the chosen policy gave up and `greedy` made this plan. It holds the reason.
     pub fell_back: Option<Stopped>,
@@ -140,21 +140,26 @@ pub fn fitness(drone: &Drone, order: &Delivery, now: f64, zones: &ZonesConfig, r
     if !is_free(drone) {
         return Err(Unfit::NotIdle);
     }
-    let pickup_km = zones.way_km(drone.pos, order.origin);
     let loaded_km = loaded_and_home_km(order.origin, order.destination, zones);
+    let straight_km = drone.pos.distance_km(order.origin);
+    // If the battery is too low for the straight line, the way need not be searched.
+    let pickup_km = if rules.energy.feasible(drone.battery, straight_km + loaded_km) {
+        zones.way_km(drone.pos, order.origin)
+    } else {
+        straight_km
+    };
     check(drone.battery, pickup_km, loaded_km, now - order.timestamp, rules)?;
+    Ok(score(drone, order, pickup_km, zones, rules))
+}
+
+/// How well `drone` suits `order` if the way to the pick-up is `pickup_km` long. A longer way is never better.
+fn score(drone: &Drone, order: &Delivery, pickup_km: f64, zones: &ZonesConfig, rules: &Rules) -> Score {
     let zones_apart = match zones.rank(drone.pos, order.origin) {
         ZoneRank::Same => 0,
         ZoneRank::Neighbor => 1,
         ZoneRank::Other => 2,
     };
-    Ok(Score::new(
-        pickup_km,
-        rules.near_eps_km,
-        zones_apart,
-        drone.battery,
-        drone.speed,
-    ))
+    Score::new(pickup_km, rules.near_eps_km, zones_apart, drone.battery, drone.speed)
 }
 
 /// Whether `order` may be taken back from `drone`, which holds it. The parcel must not be picked up yet, and the order must be below its

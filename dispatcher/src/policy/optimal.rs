@@ -136,6 +136,8 @@ struct Waiting<'a> {
     loaded_and_home_km: f64,
     /// From the destination to that charge point.
     home_km: f64,
+    /// By how much the loaded leg is longer than the straight line.
+    loaded_detour_km: f64,
     waited_sec: f64,
     /// How much a minute until its pick-up counts.
     weight: f64,
@@ -167,12 +169,14 @@ impl<'a> City<'a> {
             .into_iter()
             .map(|(record, weight, keeper)| {
                 let loaded_and_home_km = loaded_and_home_km(record.origin, record.destination, snapshot.zones);
+                let home_km = loaded_and_home_km - snapshot.zones.way_km(record.origin, record.destination);
                 Waiting {
                     record,
                     keeper,
                     kind: record.drone_type(),
                     loaded_and_home_km,
-                    home_km: loaded_and_home_km - snapshot.zones.way_km(record.origin, record.destination),
+                    home_km,
+                    loaded_detour_km: loaded_and_home_km - home_km - record.origin.distance_km(record.destination),
                     waited_sec: (snapshot.now - record.timestamp).max(0.0),
                     weight,
                 }
@@ -250,16 +254,16 @@ impl<'a> City<'a> {
                 _ => {}
             }
         }
-        // Idle drones with too little battery for orders of their class.
+        // Idle drones with too little battery for orders of their class, even if they could fly straight to the pick-up.
+        let misses = |drone: &Forecast<'_>, order: &Waiting<'_>| {
+            let km = drone.at.distance_km(order.record.origin) + order.loaded_and_home_km;
+            !rules.energy.feasible(drone.battery_pct, km)
+        };
         let stands_by = |drone: &Forecast<'_>, taken: bool| drone.record.is_available() && drone.is_free() && !taken;
         let idle = self.fleet.iter().zip(&is_taken);
         for (drone, _) in idle.filter(|(drone, taken)| stands_by(drone, **taken)) {
             let missed: Vec<&str> = (self.waiting.iter())
-                .filter(|order| {
-                    order.keeper.is_none()
-                        && order.kind == drone.record.kind
-                        && !drone.has_battery_for(order.record.origin, order.loaded_and_home_km, self.zones, rules)
-                })
+                .filter(|order| order.keeper.is_none() && order.kind == drone.record.kind && misses(drone, order))
                 .map(|order| order.record.id.as_str())
                 .collect();
             if !missed.is_empty() {
@@ -282,7 +286,12 @@ fn flown<'a>(
         .map(|(place, ahead)| (ahead.record.id.as_str(), place))
         .collect();
     let mut found = Vec::new();
-    for &order in swappable {
+    // An order that zones have cut off stays with its drone, which holds.
+    let has_way = |order: &&&Delivery| {
+        snapshot.zones.no_fly.is_empty()
+            || loaded_and_home_km(order.origin, order.destination, snapshot.zones).is_finite()
+    };
+    for &order in swappable.iter().filter(has_way) {
         let keeper = order.drone_id.as_deref().and_then(|id| places.get(id)).copied();
         if let Some(keeper) = keeper {
             fleet[keeper] = Forecast::now(fleet[keeper].record);
@@ -329,6 +338,13 @@ fn looked_at<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<(&'a Delivery, f
     orders.into_iter().map(|(_, order)| order).collect()
 }
 
+/// The way to a pick-up. Costs only grow with its length, so the straight one gives a lower bound.
+#[derive(Clone, Copy)]
+enum Pickup {
+    Straight,
+    Real,
+}
+
 /// Which drone may take which order, and at what cost in minutes beside the flight.
 struct Costs<'a> {
     city: &'a City<'a>,
@@ -340,15 +356,28 @@ impl Costs<'_> {
     ///
     /// # Errors
     /// [`Unfit`], the first reason why the pair is not allowed.
-    fn charge(&self, order: &Waiting<'_>, drone: &Forecast<'_>, is_kept: bool) -> Result<Charge, Unfit> {
+    fn charge(
+        &self,
+        order: &Waiting<'_>,
+        drone: &Forecast<'_>,
+        is_kept: bool,
+        pickup: Pickup,
+    ) -> Result<Charge, Unfit> {
         let rules = self.rules;
         let kind = drone.record.kind;
-        let pickup_km = self.city.zones.way_km(drone.at, order.record.origin);
+        if !is_kept && !rules.carries(kind, order.kind) {
+            return Err(Unfit::Class);
+        }
+        let straight_km = drone.at.distance_km(order.record.origin);
+        let pickup_km = match pickup {
+            Pickup::Straight => straight_km,
+            Pickup::Real => self.city.zones.way_km(drone.at, order.record.origin),
+        };
+        if pickup_km.is_infinite() {
+            return Err(Unfit::Infeasible);
+        }
         // A drone on its way to the order was fit when it took it, and needs less battery with every km.
         if !is_kept {
-            if !rules.carries(kind, order.kind) {
-                return Err(Unfit::Class);
-            }
             check(
                 drone.battery_pct,
                 pickup_km,
@@ -374,12 +403,24 @@ impl Costs<'_> {
         let pickup_min = drone.free_in_min + pickup_km / km_per_min;
         let urgency_min = (order.weight - 1.0) * pickup_min;
         // The policy assumes a straight line, so the detour is added here.
-        let detour_km = pickup_km - drone.at.distance_km(order.record.origin);
+        let detour_km = pickup_km - straight_km;
         let detour_min = detour_km / km_per_min;
         Ok(Charge {
             extra_min: class_min + charger_min + distrust_min + urgency_min + detour_min,
             detour_km,
         })
+    }
+
+    fn of_pair(
+        &self,
+        order: &dispatch_policies::Order,
+        drone: &dispatch_policies::Drone,
+        pickup: Pickup,
+    ) -> Option<Charge> {
+        let order = self.city.waiting.get(usize::try_from(order.id).ok()?)?;
+        let place = usize::try_from(drone.id).ok()?;
+        let drone = self.city.fleet.get(place)?;
+        self.charge(order, drone, order.keeper == Some(place), pickup).ok()
     }
 }
 
@@ -389,20 +430,25 @@ impl Pairs for Costs<'_> {
     }
 
     fn charge(&self, order: &dispatch_policies::Order, drone: &dispatch_policies::Drone) -> Option<Charge> {
-        let order = self.city.waiting.get(usize::try_from(order.id).ok()?)?;
-        let place = usize::try_from(drone.id).ok()?;
-        let drone = self.city.fleet.get(place)?;
-        Self::charge(self, order, drone, order.keeper == Some(place)).ok()
+        if self.is_slow() {
+            // Spares the longest searches: those for drones that are out of reach anyway.
+            self.least_charge(order, drone)?;
+        }
+        self.of_pair(order, drone, Pickup::Real)
+    }
+
+    fn is_slow(&self) -> bool {
+        !self.city.zones.no_fly.is_empty()
+    }
+
+    fn least_charge(&self, order: &dispatch_policies::Order, drone: &dispatch_policies::Drone) -> Option<Charge> {
+        self.of_pair(order, drone, Pickup::Straight)
     }
 
     fn loaded_km(&self, order: &dispatch_policies::Order) -> f64 {
         let place = usize::try_from(order.id).ok();
         let waiting = place.and_then(|place| self.city.waiting.get(place));
-        let detour_km = waiting.map_or(0.0, |waiting| {
-            let straight_km = waiting.record.origin.distance_km(waiting.record.destination);
-            waiting.loaded_and_home_km - waiting.home_km - straight_km
-        });
-        order.direct_km() + detour_km
+        order.direct_km() + waiting.map_or(0.0, |waiting| waiting.loaded_detour_km)
     }
 
     fn patience_min(&self, order: &dispatch_policies::Order) -> f64 {

@@ -57,3 +57,48 @@ async fn an_order_in_a_no_fly_zone_fails_also_when_the_zone_is_drawn_later() {
     }
     assert_eq!(world.status(&beside), DeliveryStatus::Pending);
 }
+
+/// Four overlapping closed rings that enclose [`YARD`].
+const FENCE: &str = "41.88,12.47 41.88,12.50 41.882,12.50 41.882,12.47 41.88,12.47; \
+    41.90,12.47 41.90,12.50 41.902,12.50 41.902,12.47 41.90,12.47; \
+    41.88,12.47 41.902,12.47 41.902,12.472 41.88,12.472 41.88,12.47; \
+    41.88,12.498 41.902,12.498 41.902,12.50 41.88,12.50 41.88,12.498";
+const YARD: Point = Point::new(41.89, 12.48);
+
+#[tokio::test]
+async fn an_enclosed_order_fails_and_an_enclosed_drone_gets_none() {
+    for policy in [Policy::Greedy, Policy::Optimal] {
+        let mut world = World::under(policy, 4, rules());
+        world.draw(FENCE);
+        world.edit_drone(1, |drone| drone.pos = YARD);
+        let (west, east) = (Point::new(41.89, 12.465), Point::new(41.89, 12.505));
+        let within = Point::new(41.89, 12.49);
+        let enclosed = [(YARD, west), (west, YARD), (YARD, within)].map(|(from, to)| world.order(from, to, 1.0));
+        let across = world.order(west, east, 1.0);
+        world.step().await;
+        for id in &enclosed {
+            assert_eq!(
+                world.delivery(id).reason.as_deref(),
+                Some(REASON_NO_FLY_ZONE),
+                "{policy:?}"
+            );
+        }
+        assert!(world.until(600.0, delivered(&across)).await, "{policy:?}");
+        assert_ne!(world.delivery(&across).drone_id.as_deref(), Some("drone-1"));
+    }
+}
+
+#[tokio::test]
+async fn a_flight_that_is_cut_off_says_so_and_goes_on_when_the_zones_are_gone() {
+    let mut world = World::new(1, rules());
+    let id = world.order(NEAR_A, YARD, 1.0);
+    world.step().await;
+    world.edit_drone(1, |drone| drone.freeze_until = Some(f64::from(u32::MAX)));
+    world.draw(FENCE);
+    let has_no_way = |world: &World| world.delivery(&id).waits_for.as_deref() == Some("no way around the no-fly zones");
+    assert!(world.until(60.0, has_no_way).await);
+    assert_eq!(world.delivery(&id).delivery_eta, None);
+    world.draw("");
+    world.edit_drone(1, |drone| drone.freeze_until = None);
+    assert!(world.until(600.0, delivered(&id)).await);
+}

@@ -509,7 +509,7 @@ proptest! {
             let costs = Costs { city: &city, rules: &rules };
             let pairs = city.fleet.iter().zip(&city.drones).flat_map(|drone| city.waiting.iter().zip(&city.orders).map(move |order| (order, drone)));
             for ((waiting, order), (ahead, drone)) in pairs {
-                let charge = costs.charge(waiting, ahead, false).ok().filter(|_| drone.ready_in_min <= LOOK_AHEAD_MIN);
+                let charge = costs.charge(waiting, ahead, false, super::Pickup::Real).ok().filter(|_| drone.ready_in_min <= LOOK_AHEAD_MIN);
                 let cost = charge.map(|charge| charge.extra_min + drone.minutes_to(order.origin));
                 let documented = documented_cost(&case, waiting.record, ahead.record, 0.0);
                 prop_assert_eq!(cost.is_some(), documented.is_some());

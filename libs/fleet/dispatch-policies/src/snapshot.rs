@@ -88,6 +88,17 @@ pub trait Pairs {
         })
     }
 
+    /// Whether [`charge`](Self::charge) is slow, because it searches for a way. A matching then starts from
+    /// [`least_charge`](Self::least_charge), and asks for the charge only of the pairs that it is about to choose.
+    fn is_slow(&self) -> bool {
+        false
+    }
+
+    /// A quick lower bound on [`charge`](Self::charge): that of the straight line. `None` only if the charge is `None`.
+    fn least_charge(&self, order: &Order, drone: &Drone) -> Option<Charge> {
+        self.charge(order, drone)
+    }
+
     /// Length of the loaded leg, in km: the straight line, unless something is in the way.
     fn loaded_km(&self, order: &Order) -> f64 {
         order.direct_km()

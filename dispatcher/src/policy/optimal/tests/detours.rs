@@ -49,4 +49,30 @@ proptest! {
         // Costs are rounded to milliseconds, and the map is flat where they are sorted by it.
         prop_assert!(some - all < 0.01, "{some} min from the nearest, {all} min from all");
     }
+
+    /// Ways are searched only for the pairs that are about to be chosen. The plan costs as little as with all ways known.
+    #[test]
+    fn lazy_ways_give_the_least_cost(
+        origins in prop::collection::vec((41.82..41.96_f64, 12.42..12.479_f64), 1..30),
+        fleet in prop::collection::vec((41.80..41.97_f64, 12.40..12.57_f64, 40.0..100.0_f64), 1..30),
+    ) {
+        let zones = zones().with_no_fly(WALL.parse().unwrap()).unwrap();
+        let orders: Vec<_> = (0..).zip(origins).map(|(id, (lat, lon))| order(&format!("{id:03}"), Point::new(lat, lon), 1.0)).collect();
+        let drones: Vec<_> = (1..).zip(fleet).map(|(number, (lat, lon, pct))| drone(number, Point::new(lat, lon), pct)).collect();
+        let (rules, asked) = (pooling(), snapshot(&zones, &orders, &drones));
+        let city = City::new(&asked, &[], &rules);
+        let (lazy, demand) = (Costs { city: &city, rules: &rules }, Demand::unknown());
+        let eager = |order: &dispatch_policies::Order, drone: &dispatch_policies::Drone| lazy.extra_min(order, drone);
+        let served_and_minutes = |pairs: &dyn Pairs| {
+            let seen = dispatch_policies::Snapshot { now_min: 0.0, orders: &city.orders, drones: &city.drones, pairs, demand: &demand };
+            let pickups = Matching::default().plan(&seen).pickups;
+            let minutes = pickups.iter().map(|&(order, drone)| {
+                let (order, drone) = (&city.orders[order], &city.drones[drone]);
+                drone.minutes_to(order.origin) + eager(order, drone).unwrap()
+            });
+            (pickups.len(), minutes.sum::<f64>())
+        };
+        let (found, best) = (served_and_minutes(&lazy), served_and_minutes(&eager));
+        prop_assert!(found.0 == best.0 && (found.1 - best.1).abs() < 0.001, "{found:?} instead of {best:?}");
+    }
 }

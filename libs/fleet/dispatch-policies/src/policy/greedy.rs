@@ -34,7 +34,9 @@ impl Score {
         }
     }
 
-    fn best_first(&self, other: &Self) -> Ordering {
+    /// The order of scores: the better one is less.
+    #[must_use]
+    pub fn best_first(&self, other: &Self) -> Ordering {
         (self.ring.total_cmp(&other.ring))
             .then(self.zones_apart.cmp(&other.zones_apart))
             .then(self.battery_pct.total_cmp(&other.battery_pct))

@@ -11,21 +11,20 @@
 //!   ready waits, and the next plan may decide otherwise.
 //! - *Swaps*: orders may change drones until the pick-up. A swap must bring a minimum gain, so that drones do not turn around to save a few
 //!   seconds.
+//! - *Lazy ways*: where ways round no-fly zones must be searched, pairs start at the cost of the straight line. The chosen pairs get their real
+//!   costs, and the matching is repaired, until all chosen pairs have them. Real costs are never lower, so that matching is the best one.
 //! - U is so large that as many orders as possible are matched. Costs decide which of them wait.
 //!
 //! Repeated matching of all idle drones with all waiting orders is the policy MYOPT of J. Yang, P. Jaillet, H. Mahmassani, *Real-time multivehicle truckload
 //! pickup and delivery problems*, Transportation Science 38 (2004), 135–148, without its look at following loads.
 
-use assignment::{COST_MAX, ColumnId, Grid, RowId, Solver, Stopped};
+use assignment::{COST_MAX, ColumnId, RowId, Solver, Stopped};
 
-use crate::snapshot::{Drone, Heading, Plan, Policy, Snapshot};
+use super::candidates::{Candidate, Nearest, Precision, candidate};
+use crate::snapshot::{Drone, Plan, Policy, Snapshot};
 
-/// With up to this many drones, every drone is a candidate for every order. With more, each order lists only its nearest drones.
-const DENSE_MAX: usize = 256;
-
-/// With no-fly zones the nearest drone by the straight line need not be the nearest by the way. So this many more drones are looked at once an order has
-/// all its candidates.
-const DETOURS_MAX: usize = 256;
+/// An order lists its candidates anew, by their real ways, once this many of the nearest by the straight line have a detour.
+const DETOURED_MAX: usize = 8;
 
 /// Settings of [`Matching`].
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -79,37 +78,6 @@ pub(super) fn milliseconds(minutes: f64) -> i64 {
     rounded.clamp(-COST_MAX, COST_MAX)
 }
 
-/// A candidate drone for an order. `place` is its index among the drones that take part in the matching.
-#[derive(Debug, Clone, Copy)]
-struct Candidate {
-    place: usize,
-    /// The way to the pick-up beyond the straight line.
-    detour_km: f64,
-    /// The cost of the pair without further terms.
-    minutes: f64,
-}
-
-/// The drone at `place` as a candidate for an order, if the pair is allowed.
-fn candidate(
-    snapshot: &Snapshot<'_>,
-    order: usize,
-    (place, drone): (usize, usize),
-    swap_gain_min: f64,
-) -> Option<Candidate> {
-    let (o, d) = (&snapshot.orders[order], &snapshot.drones[drone]);
-    let charge = snapshot.pairs.charge(o, d)?;
-    let kept = if d.heading == Heading::Pickup(order) {
-        swap_gain_min
-    } else {
-        0.0
-    };
-    Some(Candidate {
-        place,
-        detour_km: charge.detour_km,
-        minutes: d.minutes_to(o.origin) + charge.extra_min - kept,
-    })
-}
-
 /// The plan of these pairs: ready drones fly, orders of the others are promised.
 pub(super) fn plan_of(snapshot: &Snapshot<'_>, pairs: Vec<(usize, usize)>) -> Plan {
     let (pickups, promised) = pairs
@@ -144,125 +112,162 @@ pub(super) fn least_cost(
         .iter()
         .map(|_| solver.add_column().expect("fleets are below 2^22 drones"))
         .collect();
-    let near = Nearest::new(snapshot, &taking, settings.candidates);
-    let mut listed = Vec::new();
-    let mut costs = Vec::new();
-    let mut left = limit;
-    let rows = (0..snapshot.orders.len())
-        .map(|index| {
-            let one = |place: usize| candidate(snapshot, index, (place, taking[place]), settings.swap_gain_min);
-            let looked_at = near.list(snapshot, index, one, &mut listed);
+    let problem = Problem {
+        near: Nearest::new(snapshot, &taking, settings.candidates),
+        snapshot,
+        settings,
+        taking,
+        columns,
+        terms,
+        patience,
+    };
+    let (mut rows, left) = problem.add_rows(&mut solver, limit)?;
+    let mut left = left.saturating_sub(solver.solve_within(left)?.work);
+    while snapshot.pairs.is_slow() && problem.correct(&mut solver, &mut rows) {
+        left = left.saturating_sub(solver.solve_within(left)?.work);
+    }
+    // In a solver that is new, the slots of columns are 0, 1, 2, … as they were added.
+    let pair = |row: &Row| Some((row.order, problem.taking[solver.column_of(row.id)?.slot()]));
+    Ok(rows.iter().filter_map(pair).collect())
+}
+
+/// An order in the solver.
+struct Row {
+    order: usize,
+    id: RowId,
+    /// Its candidates. They are kept only while some may have too low a cost.
+    listed: Vec<Candidate>,
+    /// How many of them turned out to have a detour.
+    detoured: usize,
+}
+
+/// A snapshot in the solver's terms.
+struct Problem<'a, T, P> {
+    snapshot: &'a Snapshot<'a>,
+    settings: &'a MatchingSettings,
+    /// The drones that take part, and their columns.
+    taking: Vec<usize>,
+    columns: Vec<ColumnId>,
+    near: Nearest,
+    terms: T,
+    patience: P,
+}
+
+impl<T: Fn(usize, &Drone) -> f64, P: Fn(usize) -> f64> Problem<'_, T, P> {
+    /// Adds a row for each order. Returns them, and what is left of `limit`.
+    fn add_rows(&self, solver: &mut Solver, limit: u64) -> Result<(Vec<Row>, u64), Stopped> {
+        let is_lazy = self.snapshot.pairs.is_slow();
+        let precision = if is_lazy {
+            Precision::LowerBound
+        } else {
+            Precision::Exact
+        };
+        let (mut listed, mut costs, mut left) = (Vec::new(), Vec::new(), limit);
+        let orders = self.snapshot.orders.len();
+        let add = |order: usize| {
+            let looked_at = self.list(order, precision, &mut listed);
             left = left.checked_sub(looked_at as u64).ok_or(Stopped {
                 work: limit,
-                left: snapshot.orders.len() - index,
+                left: orders - order,
             })?;
             costs.clear();
-            costs.extend(listed.iter().map(|listed| {
-                let cost = listed.minutes + terms(index, &snapshot.drones[taking[listed.place]]);
-                (columns[listed.place], milliseconds(cost))
-            }));
-            let unserved = milliseconds(settings.unserved_min + patience(index));
+            costs.extend(self.costs(&listed));
             // The columns were just added and costs are cut to the range.
-            Ok(solver
-                .add_row(unserved, &costs)
-                .expect("backlogs are below 2^22 orders"))
-        })
-        .collect::<Result<Vec<RowId>, Stopped>>()?;
-    solver.solve_within(left)?;
-    let place_of = |row: RowId| solver.column_of(row).map(ColumnId::slot);
-    // In a solver that is new, the slots of columns are 0, 1, 2, … as they were added.
-    let pairs = (rows.iter().enumerate()).filter_map(|(order, &row)| Some((order, taking[place_of(row)?])));
-    Ok(pairs.collect())
-}
+            let id = solver
+                .add_row(self.unserved(order), &costs)
+                .expect("backlogs are below 2^22 orders");
+            Ok(Row {
+                order,
+                id,
+                listed: if is_lazy { listed.clone() } else { Vec::new() },
+                detoured: 0,
+            })
+        };
+        let rows = (0..orders).map(add).collect::<Result<_, _>>()?;
+        Ok((rows, left))
+    }
 
-/// Which drones an order's row lists.
-struct Nearest {
-    /// One grid of the ready drones and one of the busy drones, each with their indices among those taking part. `None` for small fleets.
-    grids: Option<[(Grid, Vec<usize>); 2]>,
-    /// Per order, the place of the drone that is on its way to it.
-    coming: Vec<Option<usize>>,
-    /// How many take part.
-    taking: usize,
-    count: usize,
-}
-
-impl Nearest {
-    fn new(snapshot: &Snapshot<'_>, taking: &[usize], count: usize) -> Self {
-        let mut coming = vec![None; snapshot.orders.len()];
-        for (place, &drone) in taking.iter().enumerate() {
-            if let Heading::Pickup(order) = snapshot.drones[drone].heading {
-                coming[order] = Some(place);
+    /// Gives the chosen pairs their real costs. Returns whether any has changed.
+    fn correct(&self, solver: &mut Solver, rows: &mut [Row]) -> bool {
+        let mut changed: Vec<&Row> = Vec::new();
+        for row in rows {
+            let chosen = solver.column_of(row.id).map(ColumnId::slot);
+            let Some(index) = row.listed.iter().position(|listed| Some(listed.place) == chosen) else {
+                continue;
+            };
+            if self.make_exact(row, index) {
+                self.correct_next_choice(solver, row);
+                changed.push(row);
             }
         }
-        let grid = |is_ready: bool| {
-            let places: Vec<usize> = (0..taking.len())
-                .filter(|&place| snapshot.drones[taking[place]].is_ready() == is_ready)
-                .collect();
-            let points: Vec<(f64, f64)> = places
-                .iter()
-                .map(|&place| snapshot.drones[taking[place]].at)
-                .map(|at| (at.x, at.y))
-                .collect();
-            Grid::new(&points).ok().map(|grid| (grid, places))
-        };
-        let is_small = taking.len() <= DENSE_MAX;
-        // If a grid rejects a coordinate (not finite), every drone is a candidate for every order, as in a small fleet.
-        let grids = (!is_small).then(|| Some([grid(true)?, grid(false)?])).flatten();
-        Self {
-            grids,
-            coming,
-            taking: taking.len(),
-            count,
+        for row in &changed {
+            let costs: Vec<_> = self.costs(&row.listed).collect();
+            (solver.set_row(row.id, self.unserved(row.order), &costs)).expect("the row and its columns are there");
+        }
+        !changed.is_empty()
+    }
+
+    /// Finds the real cost of the drone that a row would take at the present prices, which saves repairs.
+    fn correct_next_choice(&self, solver: &Solver, row: &mut Row) {
+        loop {
+            if self.near.is_selective() && row.detoured >= DETOURED_MAX {
+                // A drone that is not listed may be nearer, such as one on this side of a wall.
+                self.list(row.order, Precision::Exact, &mut row.listed);
+                return;
+            }
+            let priced = self
+                .costs(&row.listed)
+                .map(|(column, cost)| cost + solver.price(column));
+            let best = priced.enumerate().min_by_key(|(_, cost)| *cost);
+            if !best.is_some_and(|(index, _)| self.make_exact(row, index)) {
+                return;
+            }
         }
     }
 
-    /// Fills `listed` with an order's candidates. `one` turns a drone's index into a candidate. Returns the number of drones examined.
-    fn list(
-        &self,
-        snapshot: &Snapshot<'_>,
-        order: usize,
-        one: impl Fn(usize) -> Option<Candidate>,
-        listed: &mut Vec<Candidate>,
-    ) -> usize {
-        listed.clear();
-        let Some(grids) = &self.grids else {
-            listed.extend((0..self.taking).filter_map(one));
-            return self.taking;
-        };
-        let origin = snapshot.orders[order].origin;
-        let mut looked_at = 0;
-        for (grid, places) in grids {
-            let near = grid.nearest(origin.x, origin.y);
-            let fit = near.filter_map(|near| Some((near.distance(), one(places[near.index])?)));
-            looked_at += nearest_by_way(fit, self.count, listed);
+    /// Gives a candidate its real cost, or removes it if the pair is not allowed. Returns whether that changes the row.
+    fn make_exact(&self, row: &mut Row, index: usize) -> bool {
+        let bound = row.listed[index];
+        if bound.precision == Precision::Exact {
+            return false;
         }
-        // The drone on its way stays a candidate, however far: else a swap could cost minutes.
-        if let Some(place) = self.coming[order].filter(|place| listed.iter().all(|listed| listed.place != *place)) {
-            listed.extend(one(place));
+        let exact = self.candidate(row.order, bound.place, Precision::Exact);
+        match exact {
+            Some(exact) => row.listed[index] = exact,
+            None => _ = row.listed.swap_remove(index),
         }
-        looked_at
+        let is_changed = exact.is_none_or(|exact| milliseconds(exact.minutes) != milliseconds(bound.minutes));
+        row.detoured += usize::from(is_changed);
+        is_changed
     }
-}
 
-/// Adds the `count` candidates with the shortest routes to `listed`. `fit` yields candidates with their straight distances, nearest first.
-/// Returns the number of candidates examined.
-fn nearest_by_way(fit: impl Iterator<Item = (f64, Candidate)>, count: usize, listed: &mut Vec<Candidate>) -> usize {
-    let mut near: Vec<(f64, Candidate)> = Vec::with_capacity(count);
-    let mut looked_at = 0;
-    for (straight_km, candidate) in fit {
-        looked_at += 1;
-        let km = straight_km + candidate.detour_km;
-        let place = near.partition_point(|(other_km, _)| *other_km <= km);
-        if place < count {
-            near.truncate(count - 1);
-            near.insert(place, (km, candidate));
-        }
-        // A route is never shorter than the straight line, so no later drone can beat the listed ones.
-        let is_full = near.len() == count && near.last().is_none_or(|(last_km, _)| *last_km <= straight_km);
-        if is_full || looked_at >= count + DETOURS_MAX {
-            break;
-        }
+    fn list(&self, order: usize, precision: Precision, listed: &mut Vec<Candidate>) -> usize {
+        (self.near).list(
+            self.snapshot,
+            order,
+            |place| self.candidate(order, place, precision),
+            listed,
+        )
     }
-    listed.extend(near.into_iter().map(|(_, candidate)| candidate));
-    looked_at
+
+    fn candidate(&self, order: usize, place: usize, precision: Precision) -> Option<Candidate> {
+        let drone = self.taking[place];
+        let mut found = candidate(
+            self.snapshot,
+            order,
+            (place, drone),
+            self.settings.swap_gain_min,
+            precision,
+        )?;
+        found.minutes += (self.terms)(order, &self.snapshot.drones[drone]);
+        Some(found)
+    }
+
+    fn costs<'a>(&'a self, listed: &'a [Candidate]) -> impl Iterator<Item = (ColumnId, i64)> + 'a {
+        (listed.iter()).map(|listed| (self.columns[listed.place], milliseconds(listed.minutes)))
+    }
+
+    fn unserved(&self, order: usize) -> i64 {
+        milliseconds(self.settings.unserved_min + (self.patience)(order))
+    }
 }

@@ -1,5 +1,6 @@
 //! The policies, each a pure function over a [`Snapshot`](crate::snapshot::Snapshot).
 
+mod candidates;
 pub mod coverage;
 pub mod greedy;
 pub mod matching;
