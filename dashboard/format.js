@@ -13,7 +13,7 @@ addWords({
   "waits.service": ["no {type} drone in service", "nessun drone {type} in servizio"],
   "waits.near": ["no {type} drone near; one that is {km} km away may come {sec} s after the order", "nessun drone {type} vicino; uno a {km} km può partire {sec} s dopo l’ordine"],
   "waits.battery": ["no {type} drone with enough battery; one has to charge first", "nessun drone {type} con batteria sufficiente; uno deve prima ricaricarsi"],
-  "waits.way": ["no way around the no-fly zones", "nessun percorso attorno alle zone di divieto di volo"],
+  "waits.way": ["no way around the no-fly zones", "nessun percorso attorno alle zone con divieto di volo"],
   "waits.turn": ["its turn has come", "è il suo turno"],
 });
 

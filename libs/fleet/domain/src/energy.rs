@@ -51,10 +51,9 @@ impl EnergyModel {
     /// True when a drone that starts full from the charge point `charge` can fly the order.
     #[must_use]
     pub fn can_fly_from(&self, charge: Point, origin: Point, destination: Point, zones: &ZonesConfig) -> bool {
-        self.feasible(
-            FULL_PCT,
-            START_SLACK_KM + mission_km(charge, origin, destination, zones),
-        )
+        let is_enough = |km: f64| self.feasible(FULL_PCT, START_SLACK_KM + km);
+        // The straight line rules out far charge points without a search for the way.
+        is_enough(charge.distance_km(origin)) && is_enough(mission_km(charge, origin, destination, zones))
     }
 
     /// True when a drone that starts full from the charge point nearest to `origin` can fly the order. When it cannot,
