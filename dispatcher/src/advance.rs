@@ -1,11 +1,33 @@
-//! Computes a delivery's progress from its record and its drone's position. A pure function.
+//! Computes a delivery's progress from its record and its drone's. A pure function.
 //!
-//! The answer is the record after every transition that the drone's place justifies, each one allowed by the delivery's state machine. Without
-//! progress the delivery stays as it is.
+//! The answer is the record after every transition that the drone justifies, each one allowed by the delivery's state machine. Without
+//! progress the delivery stays as it is. A drone that `confirms` picks up and delivers by its confirmations, any other by its position.
 
 use domain::delivery::{Delivery, DeliveryStatus, Leg};
+use domain::drone::Drone;
 use domain::events::DeliveryEvent;
 use domain::geo::Point;
+use domain::parcel::ParcelState;
+
+/// [`step`] for the position and the confirmations of `drone`.
+#[must_use]
+pub fn step_of(
+    delivery: &Delivery,
+    drone: &Drone,
+    moved: bool,
+    arrive_eps_km: f64,
+    now: f64,
+) -> Option<(Delivery, Vec<DeliveryEvent>)> {
+    if !drone.confirms {
+        return step(delivery, drone.pos, moved, arrive_eps_km, now);
+    }
+    let progress = Progress {
+        started: moved || drone.pos.distance_km(delivery.origin) <= arrive_eps_km,
+        loaded: drone.has_confirmed(&delivery.id, ParcelState::Loaded),
+        unloaded: drone.has_confirmed(&delivery.id, ParcelState::Unloaded),
+    };
+    apply(delivery, progress, now)
+}
 
 /// The record of `delivery` now that its drone is at `pos`, and what happened on the way; `None` when nothing did.
 /// `moved` says whether the drone has moved since it took the order.
@@ -18,18 +40,35 @@ pub fn step(
     now: f64,
 ) -> Option<(Delivery, Vec<DeliveryEvent>)> {
     let there = |place: Point| pos.distance_km(place) <= arrive_eps_km;
+    let progress = Progress {
+        started: moved,
+        loaded: there(delivery.origin),
+        unloaded: there(delivery.destination),
+    };
+    apply(delivery, progress, now)
+}
+
+/// The steps for which there is evidence.
+#[derive(Clone, Copy)]
+struct Progress {
+    started: bool,
+    loaded: bool,
+    unloaded: bool,
+}
+
+fn apply(delivery: &Delivery, progress: Progress, now: f64) -> Option<(Delivery, Vec<DeliveryEvent>)> {
     let mut next = delivery.clone();
     let mut events = Vec::new();
     // A drone that is at the origin already when it is chosen need not move before it picks up.
-    if next.status == DeliveryStatus::Assigned && (moved || there(next.origin)) {
+    if next.status == DeliveryStatus::Assigned && (progress.started || progress.loaded) {
         next = next.first_movement(now).ok()?;
         events.push(DeliveryEvent::DeliveryInFlight);
     }
-    if next.status == DeliveryStatus::InFlight && next.leg == Some(Leg::ToOrigin) && there(next.origin) {
+    if next.status == DeliveryStatus::InFlight && next.leg == Some(Leg::ToOrigin) && progress.loaded {
         next = next.at_origin(now).ok()?;
         events.push(DeliveryEvent::DeliveryPickedUp);
     }
-    if next.status == DeliveryStatus::InFlight && next.leg == Some(Leg::ToDestination) && there(next.destination) {
+    if next.status == DeliveryStatus::InFlight && next.leg == Some(Leg::ToDestination) && progress.unloaded {
         next = next.arrive(now).ok()?;
         events.push(DeliveryEvent::DeliveryCompleted);
     }

@@ -18,6 +18,7 @@ pub mod config;
 pub mod engine;
 pub mod fleet;
 pub mod hints;
+mod invalid;
 pub mod limits;
 pub mod metrics;
 mod mirror;

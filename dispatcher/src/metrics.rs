@@ -26,6 +26,9 @@ struct KindLabel {
 pub struct DispatchMetrics {
     orders: Family<StatusLabel, Gauge>,
     drones: Family<StatusLabel, Gauge>,
+    invalid_drones: Gauge,
+    /// Invalid versions of drone records that were read.
+    pub invalid_reports: Counter,
     transitions: Family<KindLabel, Counter>,
     drone_changes: Family<KindLabel, Counter>,
     lost_races: Family<KindLabel, Counter>,
@@ -58,6 +61,16 @@ impl DispatchMetrics {
         Self {
             orders: metrics.register("orders", "Open orders by status", Family::default()),
             drones: metrics.register("drones", "Drones by status", Family::default()),
+            invalid_drones: metrics.register(
+                "invalid_drones",
+                "Drones whose record is invalid, which counts as silence",
+                Gauge::default(),
+            ),
+            invalid_reports: metrics.register(
+                "invalid_reports",
+                "Invalid versions of drone records that were read",
+                Counter::default(),
+            ),
             transitions: metrics.register("transitions", "Transitions of deliveries made", Family::default()),
             drone_changes: metrics.register("drone_changes", "Changes of drones made", Family::default()),
             lost_races: metrics.register(
@@ -123,6 +136,10 @@ impl DispatchMetrics {
                 .get_or_create(&StatusLabel { status: status.name() })
                 .set(i64::try_from(count).unwrap_or(i64::MAX));
         }
+    }
+
+    pub(crate) fn set_invalid_drones(&self, count: usize) {
+        self.invalid_drones.set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
     pub(crate) fn set_drones(&self, counts: &BTreeMap<DroneStatus, usize>) {

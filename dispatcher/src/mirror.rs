@@ -8,6 +8,7 @@ use domain::geo::Point;
 use kv_client::{Version, Versioned};
 
 use crate::hints::Watch;
+use crate::invalid::InvalidDrone;
 use crate::limits::{COMPLAIN_EVERY_SEC, COMPLAINTS_MAX};
 use crate::silence::Silence;
 
@@ -43,6 +44,8 @@ pub(crate) struct Order {
 #[derive(Debug, Default)]
 pub(crate) struct Mirror {
     pub(crate) drones: BTreeMap<String, Stored<Drone>>,
+    /// Drones whose record is invalid. They are not in `drones`, so nothing is planned for them.
+    pub(crate) invalid: BTreeMap<String, InvalidDrone>,
     pub(crate) orders: BTreeMap<String, Order>,
     /// Where each flying drone stood when it took its order: (order, place).
     baselines: HashMap<String, (String, Point)>,
@@ -85,10 +88,35 @@ impl Mirror {
     }
 
     pub(crate) fn put_drone(&mut self, stored: Stored<Drone>) {
+        if !stored.record.has_valid_telemetry() {
+            // The next scan of the fleet reads the record as it is stored, and logs what is wrong.
+            return self.put_invalid(&stored.record.id, InvalidDrone::default());
+        }
+        self.invalid.remove(&stored.record.id);
         self.silence.note(&stored.record);
         let known = self.drones.get(&stored.record.id);
         self.changes += u64::from(known.is_none_or(|known| known.record.status != stored.record.status));
         self.drones.insert(stored.record.id.clone(), stored);
+    }
+
+    pub(crate) fn put_invalid(&mut self, id: &str, drone: InvalidDrone) {
+        self.silence.note_invalid(id, drone.status() == Some(DroneStatus::Lost));
+        self.changes += u64::from(self.drones.remove(id).is_some());
+        self.invalid.insert(id.to_owned(), drone);
+    }
+
+    pub(crate) fn remove_drone(&mut self, id: &str) {
+        self.drones.remove(id);
+        self.invalid.remove(id);
+    }
+
+    /// Whether the drone `id` has an invalid record, and has sent no valid one for as long as a silent drone may.
+    pub(crate) fn is_invalid_too_long(&self, id: &str, has_order: bool, lost_sec: f64) -> bool {
+        self.invalid.get(id).is_some_and(|drone| {
+            let limit_sec = drone.silence_limit_sec(lost_sec);
+            let limit_sec = limit_sec.or(has_order.then_some(lost_sec));
+            limit_sec.is_some_and(|limit_sec| self.silence.has_lasted(id, limit_sec))
+        })
     }
 
     /// A counter of the changes that may make another plan better, apart from the passing of time: new orders and drones, and changes of
@@ -198,12 +226,18 @@ impl Mirror {
     }
 
     /// Orders whose drone is lost.
-    pub(crate) fn orphaned(&self) -> impl Iterator<Item = &Delivery> {
-        let records = self.orders.values().map(|order| &order.stored.record);
-        records.filter(|record| {
-            let drone = record.drone_id.as_ref().and_then(|id| self.drones.get(id));
-            record.status.has_drone() && drone.is_some_and(|stored| stored.record.status == DroneStatus::Lost)
-        })
+    pub(crate) fn orphaned(&self, lost_sec: f64) -> impl Iterator<Item = &Delivery> {
+        let is_lost = move |id: &str| match (self.drones.get(id), self.invalid.get(id)) {
+            (Some(stored), _) => stored.record.status == DroneStatus::Lost,
+            (None, Some(invalid)) => match invalid.status() {
+                Some(status) => status == DroneStatus::Lost,
+                // The record may have no place for a status.
+                None => self.is_invalid_too_long(id, true, lost_sec),
+            },
+            (None, None) => false,
+        };
+        let orphaned = self.given().filter(move |(_, id)| is_lost(id));
+        orphaned.map(|(order, _)| &order.record)
     }
 
     /// Which updates of each flying drone should trigger a round.

@@ -1,7 +1,7 @@
 //! Which drones have fallen silent, and which are heard of again.
 //!
 //! A drone is *heard of* when a field changes that only its simulator or autopilot writes ([`Drone::sign`]): place, battery, or the heartbeat of one that
-//! stands. What the dispatcher writes does not count.
+//! stands. What the dispatcher writes does not count, nor does an invalid record.
 //!
 //! **Silence is measured against the other drones.** Time counts only while some drone is heard of. If the simulator, the KV, the network
 //! or the dispatcher is down, all drones are silent and none is lost. The only drone of a fleet is never lost. A gap between two signs of
@@ -35,7 +35,8 @@ pub struct Silence {
 
 #[derive(Debug)]
 struct Contact {
-    sign: Sign,
+    /// `None` until a valid record is seen.
+    sign: Option<Sign>,
     at_sec: f64,
     /// The drone gave a sign of life since the last look at the fleet.
     is_new: bool,
@@ -47,8 +48,16 @@ struct Contact {
 impl Silence {
     /// Takes note of a record that was read. The first sight of a drone is no sign of life.
     pub fn note(&mut self, drone: &Drone) {
-        let (sign, is_lost) = (drone.sign(), drone.status == DroneStatus::Lost);
-        let Some(known) = self.heard.get_mut(&drone.id) else {
+        self.note_sign(&drone.id, Some(drone.sign()), drone.status == DroneStatus::Lost);
+    }
+
+    /// Takes note of an invalid record, which is no sign of life.
+    pub fn note_invalid(&mut self, id: &str, is_lost: bool) {
+        self.note_sign(id, None, is_lost);
+    }
+
+    fn note_sign(&mut self, id: &str, sign: Option<Sign>, is_lost: bool) {
+        let Some(known) = self.heard.get_mut(id) else {
             let heard = Contact {
                 sign,
                 at_sec: self.clock_sec,
@@ -56,10 +65,10 @@ impl Silence {
                 was_lost: is_lost,
                 is_back: false,
             };
-            self.heard.insert(drone.id.clone(), heard);
+            self.heard.insert(id.to_owned(), heard);
             return;
         };
-        if known.sign != sign {
+        if sign.is_some() && known.sign != sign {
             known.is_back |= known.was_lost;
             known.is_new = true;
             known.sign = sign;
@@ -83,6 +92,13 @@ impl Silence {
         }
     }
 
+    /// Whether the drone `id` has been silent for at least `limit_sec`.
+    #[must_use]
+    pub fn has_lasted(&self, id: &str, limit_sec: f64) -> bool {
+        let heard = self.heard.get(id);
+        heard.is_some_and(|heard| !heard.is_new && self.clock_sec - heard.at_sec >= limit_sec)
+    }
+
     /// The drones that are lost now, and those that are found again.
     pub fn plan<'a>(&self, drones: impl Iterator<Item = &'a Drone>, lost_sec: f64) -> Vec<DroneChange> {
         let change = |drone: &Drone| {
@@ -90,9 +106,8 @@ impl Silence {
             if drone.status == DroneStatus::Lost {
                 return heard.is_back.then_some((Change::Found, "heard of again"));
             }
-            let silent_sec = self.clock_sec - heard.at_sec;
-            let is_lost = !heard.is_new && silent_sec >= limit_sec(drone, lost_sec)?;
-            is_lost.then_some((Change::Lose { last: heard.sign }, "silent for too long"))
+            let is_lost = self.has_lasted(&drone.id, limit_sec(drone.status, drone.seen_at.is_some(), lost_sec)?);
+            is_lost.then_some((Change::Lose { last: heard.sign? }, "silent for too long"))
         };
         drones
             .filter_map(|drone| {
@@ -108,11 +123,11 @@ impl Silence {
 }
 
 /// After how many seconds of silence a drone is lost; `None` for one that may be silent.
-fn limit_sec(drone: &Drone, lost_sec: f64) -> Option<f64> {
-    match drone.status {
+pub(crate) fn limit_sec(status: DroneStatus, has_heartbeats: bool, lost_sec: f64) -> Option<f64> {
+    match status {
         DroneStatus::Busy => Some(lost_sec),
         DroneStatus::Idle | DroneStatus::Charging | DroneStatus::Retiring => {
-            drone.seen_at.map(|_| lost_sec.max(BEATS * HEARTBEAT_SEC))
+            has_heartbeats.then(|| lost_sec.max(BEATS * HEARTBEAT_SEC))
         }
         DroneStatus::Inactive | DroneStatus::Lost => None,
     }

@@ -7,6 +7,7 @@
 //!   are shared with other processes need the additional requests of [`crate::slots`].
 //! - A drone that stands still shows now and then that it is alive, in its record (`seen_at`) and on the bus.
 //!   A frozen one does not.
+//! - A drone that reports by itself, or whose telemetry is invalid, is never written.
 //! - Only `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and `seen_at` are changed, by CAS. If
 //!   another process changed the record first, the step is computed again from the new record, up to
 //!   [`MERGE_ROUNDS`] times a tick. So neither change is lost.
@@ -274,7 +275,7 @@ impl Simulator {
     }
 
     fn step(&self, drone: &Drone, ticks: f64, now: Now) -> Option<Drone> {
-        if drone.is_frozen(now.unix_sec) {
+        if !drone.is_simulated(now.unix_sec) {
             return None;
         }
         // Checked again below, because the drone may have been sent elsewhere since.
@@ -382,7 +383,7 @@ impl Simulator {
     /// Handles a drone that does not change. Returns a step that writes its sign of life, if one is due.
     fn unmoved(&mut self, found: Versioned<Drone>, now: Now) -> Option<Step> {
         let drone = &found.value;
-        let is_frozen = drone.is_frozen(now.unix_sec);
+        let is_simulated = drone.is_simulated(now.unix_sec);
         let busy = drone.status == DroneStatus::Busy;
         let repeat_sec = if busy { BUSY_REPEAT_SEC } else { HEARTBEAT_SEC };
         let track = self.track(&drone.id);
@@ -391,7 +392,7 @@ impl Simulator {
         // it is there.
         let new_order = busy && track.version.as_ref() != Some(&found.version);
         track.version = Some(found.version.clone());
-        if is_frozen {
+        if !is_simulated {
             return None;
         }
         let published_sec = track.published_sec;

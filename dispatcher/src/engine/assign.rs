@@ -242,7 +242,8 @@ impl Context<'_> {
 
     /// The part under both locks: `results` ends with the two reads.
     async fn under_locks(&self, pair: &Assignment, step: Step, mut results: Vec<OpResult>, span: &Span) -> Attempt {
-        let drone = read::<Drone>(results.pop());
+        let is_valid = |drone: &Stored<Drone>| drone.record.has_valid_telemetry();
+        let drone = read::<Drone>(results.pop()).map(|drone| drone.filter(is_valid));
         let delivery = read::<Delivery>(results.pop());
         match (delivery, drone) {
             (Ok(Some(delivery)), Ok(Some(drone))) => match step {

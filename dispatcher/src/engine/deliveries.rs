@@ -80,7 +80,7 @@ impl Engine {
             .mirror
             .flights()
             .filter_map(|(delivery, drone)| {
-                advance::step(&delivery.record, drone.pos, self.mirror.has_moved(drone), eps_km, now)
+                advance::step_of(&delivery.record, drone, self.mirror.has_moved(drone), eps_km, now)
             })
             .map(|(next, events)| Transition { next, events })
             .collect();
@@ -99,7 +99,8 @@ impl Engine {
             tracing::warn!(drone, change, why, "a drone's silence");
         }
         self.change_drones(changes).await?;
-        let orphaned = self.mirror.orphaned();
+        self.lose_invalid().await?;
+        let orphaned = self.mirror.orphaned(self.parts.rules.drone_lost_sec);
         let taken = orphaned
             .filter_map(|record| Transition::drone_lost(record, now))
             .collect();

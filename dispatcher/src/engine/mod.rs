@@ -42,6 +42,7 @@ use crate::traces::Traces;
 
 mod assign;
 mod deliveries;
+mod invalid_drones;
 mod outlooks;
 mod reconcile;
 mod refresh;
@@ -351,21 +352,12 @@ impl Engine {
 
     /// Updates the mirror with the record that a refused CAS returned. Returns false if it is absent or unreadable.
     fn adopt_drone(&mut self, id: &str, swap: &Swap) -> bool {
-        match swap.found::<Drone>(&keys::drone(id)) {
-            Ok(Some(found)) => {
-                self.mirror.put_drone(Stored::from(found));
-                true
-            }
-            Ok(None) => {
-                self.mirror.drones.remove(id);
-                false
-            }
-            Err(error) => {
-                self.complain(&keys::drone(id), &error);
-                self.mirror.drones.remove(id);
-                false
-            }
+        match swap.found::<Value>(&keys::drone(id)) {
+            Ok(Some(found)) => self.take_drone(id, found),
+            Ok(None) => self.mirror.remove_drone(id),
+            Err(error) => self.take_unreadable(id, &error),
         }
+        self.mirror.drones.contains_key(id)
     }
 
     /// Runs operations on different keys, each on its own, in batches of [`BATCH_OPS_MAX`].

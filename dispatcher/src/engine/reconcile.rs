@@ -26,7 +26,7 @@ use super::{Engine, parse};
 use crate::charging;
 use crate::fleet::{Change, DroneChange};
 use crate::limits::{RECONCILE_EVERY_SEC, RECONCILE_GRACE_SEC};
-use crate::mirror::{Stored, holds};
+use crate::mirror::holds;
 use crate::rules::Rules;
 
 /// A drone and a delivery that contradict each other.
@@ -175,7 +175,8 @@ impl Engine {
                 .drones
                 .get(drone_id)
                 .is_some_and(|stored| holds(&stored.record, &record.id));
-            if !held {
+            // An invalid record is silence, which has its own timeout.
+            if !held && !self.mirror.invalid.contains_key(drone_id) {
                 found.push(suspect(drone_id, Some(&record.id)));
             }
         }
@@ -200,12 +201,19 @@ impl Engine {
             let (OpResult::Got(drone), OpResult::Got(delivery)) = (drone, delivery) else {
                 continue;
             };
-            let drone = drone.and_then(|found| parse::<Drone>(found).ok());
+            match drone {
+                Some(found) => self.take_drone(&suspect.drone_id, found),
+                None => self.mirror.remove_drone(&suspect.drone_id),
+            }
+            if self.mirror.invalid.contains_key(&suspect.drone_id) {
+                continue;
+            }
+            let drone = self.mirror.drones.get(&suspect.drone_id);
             let delivery = delivery
                 .filter(|_| suspect.delivery_key().is_some())
                 .and_then(|found| parse::<Delivery>(found).ok());
             let repair = repair(
-                drone.as_ref().map(|stored| &stored.record),
+                drone.map(|stored| &stored.record),
                 delivery.as_ref().map(|stored| &stored.record),
                 &suspect,
                 &self.zones,
@@ -222,7 +230,9 @@ impl Engine {
                 self.ensure_open_entry(id, now).await?;
             }
             let record = delivery.as_ref().map(|stored| stored.record.clone());
-            self.take_over(drone, delivery, now);
+            if let Some(delivery) = delivery {
+                self.mirror.put_order(delivery, now);
+            }
             match (repair, record) {
                 (Repair::None, _) => {}
                 (Repair::Drone(change, why), _) => {
@@ -265,14 +275,5 @@ impl Engine {
         }
         self.change_drones(changes).await?;
         self.change_deliveries(transitions).await.map(drop)
-    }
-
-    fn take_over(&mut self, drone: Option<Stored<Drone>>, delivery: Option<Stored<Delivery>>, now: f64) {
-        if let Some(drone) = drone {
-            self.mirror.put_drone(drone);
-        }
-        if let Some(delivery) = delivery {
-            self.mirror.put_order(delivery, now);
-        }
     }
 }

@@ -3,10 +3,9 @@
 use std::collections::{BTreeSet, HashMap};
 
 use domain::delivery::{Delivery, OpenEntry};
-use domain::drone::Drone;
 use domain::keys;
 use domain::zones::ZonesConfig;
-use kv_client::{KvError, OpResult, Version, Versioned, op};
+use kv_client::{KvError, OpResult, Version, Versioned, key_of, op};
 use serde_json::Value;
 
 use super::{Engine, parse};
@@ -61,14 +60,14 @@ impl Engine {
                     .scan(keys::DRONE_PREFIX, after.as_deref(), FLEET_PAGE)
                     .await?;
                 for item in page.items {
+                    let Some(id) = keys::drone_id(key_of(&item)).map(str::to_owned) else {
+                        continue;
+                    };
                     match item {
-                        Ok(found) => {
-                            if let Some(id) = self.take_drone(found) {
-                                present.insert(id);
-                            }
-                        }
-                        Err(bad) => self.complain(&bad.key, &bad.reason),
+                        Ok(found) => self.take_drone(&id, found),
+                        Err(bad) => self.take_unreadable(&id, &bad.reason),
                     }
+                    present.insert(id);
                 }
                 after = page.next;
                 if after.is_none() || present.len() >= MIRROR_DRONES_MAX {
@@ -76,6 +75,8 @@ impl Engine {
                 }
             }
             self.mirror.drones.retain(|id, _| present.contains(id));
+            self.mirror.invalid.retain(|id, _| present.contains(id));
+            self.parts.metrics.set_invalid_drones(self.mirror.invalid.len());
             let lost_sec = self.parts.rules.drone_lost_sec;
             self.mirror.silence.looked(now, lost_sec, |id| present.contains(id));
             self.fleet_due.done(now);
@@ -89,37 +90,14 @@ impl Engine {
                 .await?;
             for (id, result) in ids.iter().zip(results) {
                 match result {
-                    OpResult::Got(Some(found)) => drop(self.take_drone(found)),
-                    OpResult::Got(None) => drop(self.mirror.drones.remove(id)),
+                    OpResult::Got(Some(found)) => self.take_drone(id, found),
+                    OpResult::Got(None) => self.mirror.remove_drone(id),
                     _ => {}
                 }
             }
         }
         self.mirror.update_baselines();
         Ok(())
-    }
-
-    /// Puts a drone's record into the mirror and returns its id. Returns `None` if the record is invalid.
-    fn take_drone(&mut self, found: Versioned<Value>) -> Option<String> {
-        let key = found.key.clone();
-        let id = keys::drone_id(&key)?;
-        match parse::<Drone>(found) {
-            Ok(stored) if stored.record.id == id => {
-                self.mirror.put_drone(stored);
-                Some(id.to_owned())
-            }
-            Ok(stored) => {
-                self.complain(
-                    &key,
-                    &format_args!("id: got {:?}; expected {id:?}, as in its key", stored.record.id),
-                );
-                None
-            }
-            Err(error) => {
-                self.complain(&key, &error);
-                None
-            }
-        }
     }
 
     /// Sweeps a page of `open:` when due, and reads the records of orders that are new, hinted at, or due to be read again.

@@ -18,6 +18,7 @@ pub use dispatch_policies::policy::greedy::Score;
 use domain::delivery::{Delivery, Leg};
 use domain::drone::Drone;
 use domain::energy::loaded_and_home_km;
+use domain::parcel::ParcelState;
 use domain::zones::{ZoneRank, ZonesConfig};
 
 use crate::rules::Rules;
@@ -173,9 +174,9 @@ pub fn may_be_taken_back(order: &Delivery, drone: &Drone, now: f64, rules: &Rule
         && !is_at_pickup(drone, order, rules)
 }
 
-/// Whether `drone` is where `order` is picked up.
+/// Whether `drone` is where `order` is picked up, or has confirmed that it has loaded the parcel.
 pub(crate) fn is_at_pickup(drone: &Drone, order: &Delivery, rules: &Rules) -> bool {
-    drone.pos.distance_km(order.origin) <= rules.arrive_eps_km
+    drone.pos.distance_km(order.origin) <= rules.arrive_eps_km || drone.has_confirmed(&order.id, ParcelState::Loaded)
 }
 
 /// The conditions on every drone that takes an order, now or later.

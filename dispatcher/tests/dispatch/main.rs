@@ -5,8 +5,10 @@
     reason = "helpers of tests may panic as well: that is the report"
 )]
 
+mod bad_telemetry;
 mod charging;
 mod compare;
+mod confirmations;
 mod crashes;
 mod energy;
 mod fleet_size;

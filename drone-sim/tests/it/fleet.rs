@@ -127,6 +127,26 @@ fn medium(pos: Point) -> Drone {
 }
 
 #[tokio::test]
+async fn real_drones_and_invalid_records_are_never_written() {
+    let sent = medium(Point::new(41.90, 12.45)).charge(None).unwrap();
+    let edits: [fn(&mut Drone); 4] = [
+        |drone| drone.self_reporting = true,
+        |drone| drone.battery = -1.0,
+        |drone| drone.battery = 250.0,
+        |drone| drone.pos = Point::new(0.0, 0.0),
+    ];
+    for edit in edits {
+        let mut drone = sent.clone();
+        edit(&mut drone);
+        let mut world = World::with(&[drone.clone()]).await;
+        for _ in 0..3 {
+            assert_eq!(world.tick_after(60.0).await.unwrap().written, 0, "{drone:?}");
+        }
+        assert_eq!(world.drone(1), drone);
+    }
+}
+
+#[tokio::test]
 async fn a_drone_flies_to_the_origin_and_then_to_the_destination() {
     let (from, origin, destination) = (
         Point::new(41.90, 12.45),

@@ -192,7 +192,7 @@ impl World {
         let fleet = self.fleet();
         let slots = u32::try_from(self.rules.charger_slots).unwrap();
         let places = chargers::places(&fleet, &self.zones, slots, self.now());
-        for drone in fleet.iter().filter(|drone| !drone.is_frozen(self.now())) {
+        for drone in fleet.iter().filter(|drone| drone.is_simulated(self.now())) {
             let mut next = self.moved(&drone.placed(places.get(&drone.id).copied()));
             let is_quiet = drone.seen_at.is_none_or(|at| self.now() - at >= HEARTBEAT_SEC);
             if next != *drone || is_quiet {

@@ -19,6 +19,7 @@ pub use crate::class::DroneType;
 use crate::control::{OutOfService, Recall};
 use crate::energy::FULL_PCT;
 use crate::geo::Point;
+use crate::parcel::Confirmation;
 use crate::zones::ZonesConfig;
 
 /// Most delivery ids that `feas_miss_set` remembers; the oldest go first.
@@ -106,6 +107,16 @@ pub struct Drone {
     /// Whether it stands at a charge point.
     #[serde(default)]
     pub at_charge: bool,
+    /// Whether it is a real drone, which the simulator never flies. Its first `POST /drones/{id}/report` sets this.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub self_reporting: bool,
+    /// Whether it confirms loading and unloading. Its position alone then completes neither.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub confirms: bool,
+    /// Its last confirmation, until its status changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Confirmation")]
+    pub confirmed: Option<Confirmation>,
     /// While this (Unix seconds) is in the future the simulator leaves the drone alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
@@ -228,6 +239,9 @@ impl Drone {
             feas_miss: 0,
             feas_miss_set: Vec::new(),
             at_charge: !zones.zones.is_empty(),
+            self_reporting: false,
+            confirms: false,
+            confirmed: None,
             freeze_until: None,
             charge_at: None,
             top_up: false,
@@ -536,6 +550,7 @@ impl Drone {
         };
         Self {
             status,
+            confirmed: None,
             top_up: false,
             ..next
         }

@@ -81,7 +81,7 @@ impl fmt::Display for Problem {
 }
 
 impl Problem {
-    fn got(value: &Value) -> Self {
+    pub(crate) fn got(value: &Value) -> Self {
         Self::shorten(&value.to_string())
     }
 
