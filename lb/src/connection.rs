@@ -21,6 +21,7 @@ use crate::exchange::Outcome;
 use crate::head::Framing;
 use crate::head::request::{self, Method, Origin, Request};
 use crate::limits::{LINGER, LINGER_MAX};
+use crate::outage;
 use crate::permit::Permit;
 use crate::shared::{Shared, Worker};
 use crate::socket::Socket;
@@ -162,6 +163,13 @@ impl Connection {
             Outcome::Refused(error) => {
                 // An unread rest of the body would be taken for the next request.
                 let keep_alive = request.keep_alive && rest == RemainingBody::Nothing && !worker.clock.is_stopping();
+                let as_page =
+                    request.accepts_html && request.method == Method::Get && outage::replaces(&error, &self.entry.path);
+                if as_page {
+                    self.note_error(&error, outage::PAGE.len());
+                    drop(in_flight);
+                    return self.show_outage(&error, keep_alive).await && keep_alive;
+                }
                 self.note(Some(&error));
                 drop(in_flight);
                 let answered = self.refuse(&error, keep_alive).await;
@@ -325,12 +333,22 @@ impl Connection {
 
     /// Counts and logs the request.
     fn note(&mut self, error: Option<&ProxyError>) {
-        let worker = Rc::clone(&self.worker);
-        if let Some(error) = error {
-            tracing::debug!(status = error.status().as_u16(), %error, "answered with an error");
-            self.entry.status = error.status().as_u16();
-            self.entry.bytes = error.body().to_string().len() as u64;
+        match error {
+            Some(error) => self.note_error(error, error.body().to_string().len()),
+            None => self.write_entry(None),
         }
+    }
+
+    /// The same for an error whose response has a body of so many bytes.
+    fn note_error(&mut self, error: &ProxyError, bytes: usize) {
+        tracing::debug!(status = error.status().as_u16(), %error, "answered with an error");
+        self.entry.status = error.status().as_u16();
+        self.entry.bytes = bytes as u64;
+        self.write_entry(Some(error));
+    }
+
+    fn write_entry(&mut self, error: Option<&ProxyError>) {
+        let worker = Rc::clone(&self.worker);
         match StatusCode::from_u16(self.entry.status) {
             Ok(status) => worker.shared.metrics.answered(status),
             Err(_) => self.entry.status = CLIENT_GONE,
@@ -366,6 +384,22 @@ impl Connection {
             keep_alive,
         )
         .await
+    }
+
+    /// Like [`Self::refuse`], with a page as the body.
+    async fn show_outage(&mut self, error: &ProxyError, keep_alive: bool) -> bool {
+        let lines = [&self.entry.cors[..], outage::HEADERS].concat();
+        let content = (outage::MEDIA_TYPE, outage::PAGE.len());
+        own_head(
+            &mut self.out,
+            error.status(),
+            content,
+            &error.headers(),
+            &lines,
+            keep_alive,
+        );
+        self.out.extend_from_slice(outage::PAGE.as_bytes());
+        self.flush(keep_alive).await
     }
 
     /// Sends an answer of the load balancer's own.

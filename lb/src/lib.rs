@@ -38,6 +38,7 @@ mod health;
 mod hosts;
 mod limits;
 mod metrics;
+mod outage;
 mod permit;
 mod policy;
 mod rate_limit;

@@ -3,12 +3,12 @@
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequestParts, Path, State};
-use axum::response::Response;
-use http::HeaderMap;
+use axum::response::{IntoResponse, Response};
 use http::request::Parts;
+use http::{HeaderMap, HeaderValue};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use service::auth::Right;
+use service::auth::{Principal, Right};
 use service::http::ApiError;
 use service::http::route::{Input, Route, get, post};
 
@@ -17,6 +17,8 @@ use super::{Shared, json_answer};
 /// Requests that inject a failure must have this header, so that nobody sends one by accident. `service::door` keeps
 /// out pages of other sites.
 const HEADER: &str = "x-chaos";
+/// Tells a page whether to offer buttons. It cannot ask for its roles while all gateways are stopped.
+const ALLOWED_HEADER: &str = "X-Chaos-Allowed";
 /// The names of services and actions.
 const NAME_PATTERN: &str = "^[A-Za-z0-9_-]+$";
 
@@ -107,6 +109,7 @@ pub(super) fn routes() -> [Route<Shared>; 2] {
             .doc("listChaos", "List the services into which failures can be injected")
             .description("404 unless the system runs with `CHAOS=1`.")
             .response::<ChaosServices>(200, "The services and their modes")
+            .response_header(200, ALLOWED_HEADER, "1 if the caller may inject failures, otherwise 0")
             .errors(&[404]),
         post("/chaos/{service}/{action}", Right::Operate, act)
             .doc(
@@ -119,12 +122,12 @@ pub(super) fn routes() -> [Route<Shared>; 2] {
     ]
 }
 
-async fn list(State(Shared { view, .. }): State<Shared>) -> Result<Response, ApiError> {
+async fn list(State(Shared { view, .. }): State<Shared>, principal: Principal) -> Result<Response, ApiError> {
     let url = view.chaos_url.as_ref().ok_or_else(off)?;
     let answer = view.foreign.get(&format!("{url}/chaos")).await;
-    answer
-        .map(|answer| json_answer(answer.status, answer.body))
-        .map_err(ApiError::unavailable)
+    let answer = answer.map_err(ApiError::unavailable)?;
+    let allowed = HeaderValue::from(u16::from(principal.may(Right::Operate)));
+    Ok(([(ALLOWED_HEADER, allowed)], json_answer(answer.status, answer.body)).into_response())
 }
 
 async fn act(

@@ -154,6 +154,7 @@ mod tests {
             upgrade: false,
             has_key: false,
             is_preflight: false,
+            accepts_html: false,
         }
     }
 

@@ -169,6 +169,7 @@ fn read_answer(wire: &[u8], method: Method) -> Result<Taken<answer::Answer>, &'s
         upgrade: true,
         has_key: false,
         is_preflight: false,
+        accepts_html: false,
     };
     let mut out = Vec::new();
     let read = answer::read(wire, &asked, false, b"", &mut out)?;

@@ -25,6 +25,7 @@ use crate::access_entry::{Credential, Entry};
 use crate::clients::{Proxies, Trust};
 use crate::error::ProxyError;
 use crate::limits::{HEADERS_MAX, Limits, REQUEST_ID_MAX_BYTES};
+use crate::outage;
 use crate::traces::Incoming;
 
 /// Methods that need special treatment.
@@ -55,6 +56,8 @@ pub(crate) struct Request {
     pub(crate) has_key: bool,
     /// It is a CORS preflight request for a page that is allowed.
     pub(crate) is_preflight: bool,
+    /// Its `Accept` header names HTML, as that of a browser does when it opens a page.
+    pub(crate) accepts_html: bool,
 }
 
 impl Request {
@@ -286,6 +289,7 @@ impl<'b> Writer<'_, 'b> {
             upgrade: false,
             has_key: false,
             is_preflight: false,
+            accepts_html: false,
         };
         let mut page = BrowserHeaders::default();
         let (mut hosts, mut bytes) = (0, 0);
@@ -327,6 +331,7 @@ impl<'b> Writer<'_, 'b> {
             }
             match name.len() {
                 10 | 11 if incoming.as_mut().is_some_and(|incoming| incoming.takes(name, value)) => continue,
+                6 if is(name, "accept") => request.accepts_html |= outage::accepts_html(value),
                 7 if is(name, "referer") => self.entry.referer.extend_from_slice(value),
                 10 if is(name, "user-agent") => self.entry.user_agent.extend_from_slice(value),
                 12 if is(name, "x-request-id") => {

@@ -8,6 +8,7 @@ mod corpus;
 mod failures;
 mod forwarding;
 mod limits;
+mod outage;
 mod pages;
 mod policies;
 mod support;
