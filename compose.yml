@@ -223,6 +223,7 @@ services:
       STATS_WINDOW_SEC:
       SPEED_BASE_KMH:
       TIME_SCALE:
+      SLO_FILE: # a file in the container
       TILE_URL:
       TILE_ATTRIBUTION:
       ARCHIVE_URL:
@@ -376,6 +377,7 @@ services:
       MAIL_FROM:
       AMQP_URL:
       SLO_FILE:
+      TIME_SCALE:
       DATABASE_URL:
       CA_FILE:
       ALLOW_NETS:

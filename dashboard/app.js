@@ -2,13 +2,14 @@
 // the map in each frame.
 
 import { onAddress } from "/dashboard/address.js";
-import { noFlyOf } from "/dashboard/basemap.js";
+import { currentCity, noteCityMarker } from "/dashboard/city-feed.js";
 import { byId, setAttribute, setText } from "/dashboard/dom.js";
 import { Filters } from "/dashboard/filters.js";
 import { age, count } from "/dashboard/format.js";
 import { History } from "/dashboard/history.js";
 import { onLanguage, t, translate } from "/dashboard/i18n.js";
 import { fillLegend } from "/dashboard/legend.js";
+import { Light } from "/dashboard/light.js";
 import { LiveMap } from "/dashboard/map.js";
 import { notice } from "/dashboard/notice.js";
 import { OrderForm } from "/dashboard/order-form.js";
@@ -38,6 +39,7 @@ const history = new History();
 store.orderListeners.push((order) => history.note(order));
 const promises = new Promises(byId("promises"), byId("plots"), history);
 const trouble = new Trouble(byId("trouble"));
+const light = new Light(byId("trouble"));
 const playback = new Playback(byId("playback"), byId("map-badge"), store, (scene) => map.setScene(scene));
 const selection = new Selection(byId("detail"), map, select);
 const filters = new Filters(byId("filters"), map, show);
@@ -69,7 +71,7 @@ const scrollToMap = () => byId("map-area").scrollIntoView({ block: "nearest" });
 /// Shows the map's scene, present or past, in the rest of the view: with both tables, or only with the given one.
 function show(only = null) {
   const { scene } = map;
-  map.setZones(cached("/zones"));
+  map.setCity(currentCity());
   selection.show();
   if (only !== "fleet") showOrders(scene);
   if (only !== "orders") showFleet(scene);
@@ -108,10 +110,11 @@ function showCounters({ counts }) {
 
 /// Describes the map, and shows why it has no drones.
 function showMapState(scene) {
-  const is = !scene.whole || !map.zones ? "loading" : scene.drones.size ? "full" : "empty";
+  const is = !scene.whole || !map.city ? "loading" : scene.drones.size ? "full" : "empty";
   setAttribute(byId("map-box"), "data-state", is);
   setAttribute(byId("map"), "aria-label", map.describe());
-  byId("map-key").hidden = !noFlyOf(map.zones).length;
+  byId("map-key").hidden = !map.city?.noFly.some(({ state }) => state !== "off");
+  byId("map-key-off").hidden = !map.city?.noFly.some(({ state }) => state === "off");
   byId("map-note").hidden = is === "full";
   setText(byId("map-note"), t(is === "empty" ? "map.empty" : "map.loading"));
 }
@@ -135,6 +138,7 @@ function onStats(stats) {
 function onEvent(kind, data) {
   noteAnswer();
   if (kind === "cluster") {
+    noteCityMarker(data.city);
     trouble.note(data);
     if (document.hidden) showPromises(); // timers rest there
   } else store.apply(kind, data);
@@ -157,18 +161,15 @@ function showLink() {
   if (link === "broken") link = brokenMs > OFFLINE_AFTER_MS ? "offline" : "late";
   const silentMs = performance.now() - state.heardAt;
   if (silentMs > SILENCE_MAX_MS) link = "offline";
-  const pill = byId("link-state").parentElement;
-  pill.dataset.state = link;
-  const word = t(`link.${link}`);
-  if (byId("link-state").textContent !== word) byId("link-state").textContent = word;
   trouble.set("gateway", link === "offline" ? () => t("trouble.gateway") : null);
+  light.show(link);
   byId("link-age").textContent = link === "offline" ? t("link.old", { age: age(Math.max(brokenMs, silentMs) / 1000) }) : "";
 }
 
 function showPromises() {
   const now = store.clock.now();
   const broken = promises.judge(now);
-  trouble.set("promise", broken.length ? () => t("trouble.promise", { what: broken.map((name) => promises.nameOf(name)).join(", ") }) : null);
+  trouble.set("promise", broken.length ? () => t("trouble.promise", { what: broken.map((target) => promises.nameOf(target)).join(", ") }) : null);
   if (!document.hidden) promises.show(now);
 }
 
@@ -200,6 +201,7 @@ document.addEventListener("keydown", (event) => {
   if (event.key === "Escape" && event.target.type !== "search" && !document.querySelector(":popover-open")) select({});
 });
 
+promises.followTargets();
 fillLegend(byId("legend"));
 translate(document);
 requestAnimationFrame(frame);

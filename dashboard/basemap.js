@@ -1,15 +1,15 @@
 // The static layer of the map: the city, the zones and the scale. It is drawn again only when the view changes.
 
+import { zoneName } from "/dashboard/i18n.js";
 import { PARKS, PLACES, RIVERS, ROADS, WALLS } from "/dashboard/rome.js";
 
 const RIVER_KM = 0.16; // wider than in reality, so that it looks like a river
 const RIVER_MIN_PX = 2.5;
 const ROAD_PX = { 1: 3, 2: 1.5 };
-const SCALE_KM = [0.2, 0.5, 1, 2, 5];
+const SCALE_KM = [0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500];
 const SCALE_MAX_PX = 120;
 const TILES_VEIL = { light: 0.4, dark: 0.72 }; // opacity of the background colour over tiles, most of which are made for light pages
 const SKETCH_OVER_TILES = 0.25;
-const HATCH_PX = 8; // distance of the lines in a no-fly zone
 
 /** A smooth line through points [lat, lon]. */
 function path(context, camera, points, isRing = false) {
@@ -24,15 +24,12 @@ function path(context, camera, points, isRing = false) {
   context.lineTo(...at.at(-1));
 }
 
-/**
- * @param {CanvasRenderingContext2D} context @param {import("/dashboard/camera.js").Camera} camera
- * @param {Record<string, string>} colour @param {string} font
- * @param {any} zones answer of GET /zones, or null @param {(zone: any) => string} zoneName
- * @param {import("/dashboard/tiles.js").Tiles} tiles @param {number} scale pixels of the screen per CSS pixel
- */
-export function drawBase(context, camera, colour, font, zones, zoneName, tiles, scale) {
+/** @param {CanvasRenderingContext2D} context @param {import("/dashboard/map.js").LiveMap} map */
+export function drawBase(context, map) {
+  const { camera, colour, font, city, tiles, scale } = map;
   context.fillStyle = colour["map-bg"];
   context.fillRect(0, 0, camera.width, camera.height);
+  if (!city) return;
   const isTiled = tiles.draw(context, camera, scale);
   if (isTiled) {
     // Drones and orders must stand out from any tiles, in both colour schemes.
@@ -40,6 +37,17 @@ export function drawBase(context, camera, colour, font, zones, zoneName, tiles, 
     context.fillRect(0, 0, camera.width, camera.height);
     context.globalAlpha = SKETCH_OVER_TILES;
   }
+  if (city.isRome) drawSketch(context, camera, colour);
+  context.globalAlpha = 1;
+  if (map.showsFleet) drawCells(context, camera, colour, font, city);
+  drawArea(context, camera, colour, city);
+  if (city.noFly.length) map.noFly.draw(context, map);
+  if (city.isRome && !isTiled) drawPlaces(context, camera, colour, font);
+  if (isTiled && tiles.by) drawBy(context, camera, colour, font, tiles.by);
+  drawScale(context, camera, colour, font);
+}
+
+function drawSketch(context, camera, colour) {
   const grow = Math.sqrt(camera.zoom);
   context.lineJoin = context.lineCap = "round";
 
@@ -70,64 +78,38 @@ export function drawBase(context, camera, colour, font, zones, zoneName, tiles, 
     path(context, camera, river.points);
     context.stroke();
   }
-  context.globalAlpha = 1;
-  if (zones) {
-    drawZones(context, camera, colour, font, zones, zoneName);
-    drawNoFly(context, camera, colour, noFlyOf(zones));
-  }
-  if (!isTiled) drawPlaces(context, camera, colour, font);
-  if (isTiled && tiles.by) drawBy(context, camera, colour, font, tiles.by);
-  drawScale(context, camera, colour, font);
 }
 
-function drawZones(context, camera, colour, font, zones, zoneName) {
-  const { lat_min, lat_max, lon_min, lon_max } = zones.bounds;
-  const [left, right, top, bottom] = [camera.x(lon_min), camera.x(lon_max), camera.y(lat_max), camera.y(lat_min)];
-  // The map is dimmed outside of the served area.
-  context.fillStyle = colour["map-out"];
-  context.beginPath();
-  context.rect(0, 0, camera.width, camera.height);
-  context.rect(left, top, right - left, bottom - top);
-  context.fill("evenodd");
+function addRectangle(context, camera, bounds) {
+  context.rect(camera.x(bounds.lon_min), camera.y(bounds.lat_max), (bounds.lon_max - bounds.lon_min) * camera.kx, (bounds.lat_min - bounds.lat_max) * camera.ky);
+}
+
+function drawCells(context, camera, colour, font, { bounds, cells }) {
   context.strokeStyle = colour["map-line"];
   context.lineWidth = 1;
   context.beginPath();
-  for (const { bounds } of zones.zones) {
-    context.rect(camera.x(bounds.lon_min), camera.y(bounds.lat_max), (bounds.lon_max - bounds.lon_min) * camera.kx, (bounds.lat_min - bounds.lat_max) * camera.ky);
-  }
+  for (const cell of cells) addRectangle(context, camera, cell.bounds);
   context.stroke();
-  if (zones.zones.length * 90 > (right - left) * 1.5) return; // names would cover each other
+  if (cells.length * 90 > (bounds.lon_max - bounds.lon_min) * camera.kx * 1.5) return; // names would cover each other
   context.font = `600 11px ${font}`;
   context.fillStyle = colour["map-label"];
-  for (const zone of zones.zones) context.fillText(zoneName(zone), camera.x(zone.bounds.lon_min) + 8, camera.y(zone.bounds.lat_max) + 18);
+  for (const cell of cells) context.fillText(zoneName(cell), camera.x(cell.bounds.lon_min) + 8, camera.y(cell.bounds.lat_max) + 18);
 }
 
-/** The no-fly zones in an answer of GET /zones, each as a list of corners. */
-export const noFlyOf = (zones) => (zones?.no_fly ?? []).map(({ vertices }) => vertices);
-
-function drawNoFly(context, camera, colour, polygons) {
-  if (!polygons.length) return;
-  context.save();
-  context.beginPath();
-  for (const corners of polygons) {
-    for (const [index, { lat, lon }] of corners.entries()) {
-      if (index) context.lineTo(camera.x(lon), camera.y(lat));
-      else context.moveTo(camera.x(lon), camera.y(lat));
-    }
-    context.closePath();
-  }
-  context.strokeStyle = colour.failed;
+/** Dims the map outside of the served area, and outlines an area of the city's own. */
+function drawArea(context, camera, colour, { bounds, area }) {
+  const outline = new Path2D();
+  if (!area.length) addRectangle(outline, camera, bounds);
+  for (const shape of area) if (shape.isInView(camera)) shape.trace(outline, camera);
+  const outside = new Path2D(outline);
+  outside.rect(0, 0, camera.width, camera.height);
+  context.fillStyle = colour["map-out"];
+  context.fill(outside, "evenodd");
+  if (!area.length) return;
+  context.strokeStyle = colour["map-label"];
   context.lineWidth = 1.5;
-  context.stroke();
-  context.clip();
-  context.lineWidth = 1;
-  context.beginPath();
-  for (let x = -camera.height; x < camera.width; x += HATCH_PX) {
-    context.moveTo(x, camera.height);
-    context.lineTo(x + camera.height, 0);
-  }
-  context.stroke();
-  context.restore();
+  context.lineJoin = "bevel";
+  context.stroke(outline);
 }
 
 function drawPlaces(context, camera, colour, font) {

@@ -1,5 +1,7 @@
 // The visible part of the map, and its control by mouse, wheel, touch and keyboard.
 
+import { KM_PER_DEGREE, lonNear } from "/dashboard/shape.js";
+
 const ZOOM_MAX = 40;
 const KEY_PAN_PX = 80;
 const KEY_ZOOM = 1.5;
@@ -8,10 +10,12 @@ const CLICK_MAX_PX = 6; // a press that moves further is a drag
 const PADDING_PX = 16;
 const FRAME_MARGIN_PX = 56; // around what the camera moves to
 const FRAME_ZOOM = 2.5; // it zooms no closer by itself
+const USUAL_KM = 20; // in a larger area, both limits of the zoom grow with it
 
 export class Camera {
   constructor() {
-    this.bounds = { lat_min: 41.8, lat_max: 41.98, lon_min: 12.37, lon_max: 12.6 };
+    this.bounds = { lat_min: -1, lat_max: 1, lon_min: -1, lon_max: 1 }; // until the city is known
+    this.reach = 1;
     this.zoom = 1;
     this.width = this.height = 1;
     this.covered = 0; // pixels at the right that lie under a card
@@ -22,6 +26,7 @@ export class Camera {
   /** @param {{lat_min: number, lat_max: number, lon_min: number, lon_max: number}} bounds the area that fits at zoom 1 */
   setBounds(bounds) {
     this.bounds = bounds;
+    this.reach = Math.max(1, ((bounds.lat_max - bounds.lat_min) * KM_PER_DEGREE) / USUAL_KM);
     this.centre();
   }
 
@@ -40,7 +45,7 @@ export class Camera {
 
   update() {
     const { lat_min, lat_max, lon_min, lon_max } = this.bounds;
-    this.zoom = Math.min(ZOOM_MAX, Math.max(1, this.zoom));
+    this.zoom = Math.min(ZOOM_MAX * this.reach, Math.max(1, this.zoom));
     this.lat = Math.min(lat_max, Math.max(lat_min, this.lat));
     this.lon = Math.min(lon_max, Math.max(lon_min, this.lon));
     // A degree of longitude is shorter than one of latitude by the cosine of the latitude.
@@ -56,7 +61,7 @@ export class Camera {
   }
 
   x(lon) {
-    return lon * this.kx + this.x0;
+    return lonNear(lon, this.lon) * this.kx + this.x0;
   }
 
   y(lat) {
@@ -64,7 +69,7 @@ export class Camera {
   }
 
   placeAt(x, y) {
-    return { lat: (y - this.y0) / this.ky, lon: (x - this.x0) / this.kx };
+    return { lat: (y - this.y0) / this.ky, lon: lonNear((x - this.x0) / this.kx, 0) };
   }
 
   /** Changes some of `lat`, `lon`, `zoom` and `covered`. */
@@ -76,15 +81,15 @@ export class Camera {
   /** Moves so that all these places are in view. @param {{lat: number, lon: number}[]} places */
   frame(places) {
     const extent = (values) => [(Math.min(...values) + Math.max(...values)) / 2, Math.max(...values) - Math.min(...values)];
-    const [[lat, high], [lon, wide]] = ["lat", "lon"].map((axis) => extent(places.map((place) => place[axis])));
+    const [[lat, high], [lon, wide]] = ["lat", "lon"].map((axis) => extent(places.map((place) => (axis === "lon" ? lonNear(place.lon, this.lon) : place.lat))));
     const room = (pixels) => Math.max(1, pixels - 2 * FRAME_MARGIN_PX);
     const fits = this.zoom * Math.min(room(this.width - this.covered) / (wide * this.kx), room(this.height) / (high * this.perDegree));
-    this.set({ lat, lon, zoom: Math.min(fits, Math.max(this.zoom, FRAME_ZOOM)) });
+    this.set({ lat, lon, zoom: Math.min(fits, Math.max(this.zoom, FRAME_ZOOM * this.reach)) });
   }
 
   /** Pixels of a kilometre. */
   get perKm() {
-    return this.perDegree / 111.195;
+    return this.perDegree / KM_PER_DEGREE;
   }
 
   pan(dx, dy) {
@@ -104,7 +109,8 @@ export class Camera {
   }
 
   /** Moves towards a place; `part` 1 goes all the way. */
-  approach(lat, lon, part) {
+  approach(lat, anyLon, part) {
+    const lon = lonNear(anyLon, this.lon);
     if (Math.hypot(lat - this.lat, lon - this.lon) * this.perDegree < 1) return; // each move draws the city again
     this.lat += (lat - this.lat) * part;
     this.lon += (lon - this.lon) * part;
@@ -115,10 +121,10 @@ export class Camera {
 /**
  * Lets people move the camera over `canvas`.
  * @param {HTMLCanvasElement} canvas @param {Camera} camera
- * @param {{onClick: (x: number, y: number) => void, onHand: () => void, onStep: (by: 1|-1) => void, onCharge: () => void}} hooks a click;
- *   the user moved the map; select the next or previous drone; select the next charge point
+ * @param {{onClick: (x: number, y: number) => void, onHand: () => void, onStep: (by: 1|-1) => void, onNext: (kind: "charge"|"nofly") => void}} hooks a click;
+ *   the user moved the map; select the next or previous drone; select the next charge point or no-fly zone
  */
-export function handControl(canvas, camera, { onClick, onHand, onStep, onCharge }) {
+export function handControl(canvas, camera, { onClick, onHand, onStep, onNext }) {
   const fingers = new Map();
   let moved = 0;
   // On a large screen, one of the camera's pixels is several of the page's.
@@ -183,7 +189,8 @@ export function handControl(canvas, camera, { onClick, onHand, onStep, onCharge 
   canvas.addEventListener("keydown", (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     if (event.key === "n" || event.key === "p") onStep(event.key === "n" ? 1 : -1);
-    else if (event.key === "c") onCharge();
+    else if (event.key === "c") onNext("charge");
+    else if (event.key === "z") onNext("nofly");
     else if (keys[event.key]) change(keys[event.key]);
     else return;
     event.preventDefault();

@@ -118,6 +118,7 @@ addWords({
   "exp.running": ["running", "in corso"],
   "exp.ok": ["held", "riuscito"],
   "exp.failed": ["did not hold", "non riuscito"],
+  "exp.noTrip": ["no place near a charger is open for an order", "nessun luogo vicino a un punto di ricarica accetta un ordine"],
   "exp.late": ["not within {sec} s. {why}", "non entro {sec} s. {why}"],
   "exp.orderDone": ["{count} order, there once and under way", "{count} ordine, presente una volta e in corso"],
   "exp.ordersDone": ["{count} orders, each there once and under way", "{count} ordini, ognuno presente una volta e in corso"],

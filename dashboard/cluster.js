@@ -8,6 +8,7 @@ import "/dashboard/cluster-change-words.js";
 import { isShown, pause } from "/dashboard/address.js";
 import { Chaos } from "/dashboard/chaos.js";
 import { ChangePanel, phaseName } from "/dashboard/cluster-change.js";
+import { followDispatchers } from "/dashboard/cluster-dispatchers.js";
 import { NodeCards, shownState } from "/dashboard/cluster-nodes.js";
 import { RingDrawing } from "/dashboard/cluster-ring.js";
 import { Journey } from "/dashboard/cluster-journey.js";
@@ -184,3 +185,4 @@ onLanguage(() => {
   if (ring.ring) ring.setRing(ring.ring);
 });
 run();
+followDispatchers();

@@ -2,6 +2,7 @@
 // the cluster's reaction, and repairs the service. Then it checks that no order was harmed: each of its orders exists
 // exactly once and gets a drone.
 
+import { currentCity } from "/dashboard/city-feed.js";
 import { journeyOf } from "/dashboard/cluster-journey.js";
 import { el, setAttribute, setText } from "/dashboard/dom.js";
 import { t } from "/dashboard/i18n.js";
@@ -13,7 +14,6 @@ const ORDER_TIMEOUT_MS = 5000;
 const ORDERS_MAX = 24; // orders tried until one is stored on the wanted node; each of four nodes stores half of them
 const READS = 20;
 const UNDER_WAY = ["assigned", "in_flight", "delivered"];
-const ORDER = { origin: { lat: 41.89, lon: 12.49 }, destination: { lat: 41.91, lon: 12.46 }, weight: 1 };
 
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -73,7 +73,7 @@ class Run {
     const answer = await fetch("/deliveries", {
       method: "POST",
       headers: { "Idempotency-Key": order.key },
-      body: JSON.stringify(ORDER),
+      body: JSON.stringify({ ...order.trip, weight: 1 }),
       signal: AbortSignal.timeout(ORDER_TIMEOUT_MS),
     });
     const body = await answer.json();
@@ -83,7 +83,9 @@ class Run {
 
   /// Places an order like a careful client: with an idempotency key, and again when there is no answer.
   async order() {
-    const order = { key: `experiment-${crypto.randomUUID?.() ?? Math.random()}` };
+    await this.until(currentCity);
+    const order = { key: `experiment-${crypto.randomUUID?.() ?? Math.random()}`, trip: currentCity().exampleTrip() };
+    insist(order.trip, "exp.noTrip");
     await this.until(async () => ((order.id = (await this.post(order)).id), true), 20_000);
     this.orders.push(order);
     return order;

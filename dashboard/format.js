@@ -49,6 +49,16 @@ export function age(seconds) {
   return t("days", { count: Math.floor(s / 86_400) });
 }
 
+/** A length of time in the units that suit it. Measured times are rounded further than exact ones, such as limits. */
+export function duration(seconds, isExact = false) {
+  if (!Number.isFinite(seconds)) return "–";
+  if (seconds < 1) return `${number(seconds * 1000, isExact ? undefined : 0)} ms`;
+  if (seconds < 300) return `${number(seconds, isExact ? undefined : seconds < 10 ? 1 : 0)} s`;
+  const whole = isExact ? Math.round(seconds) : Math.round(seconds / 60) * 60;
+  const parts = [[Math.floor(whole / 3600), "h"], [Math.floor(whole / 60) % 60, "min"], [whole % 60, "s"]];
+  return parts.filter(([value]) => value).map(([value, unit]) => `${number(value)} ${unit}`).join(" ");
+}
+
 /** A whole number of seconds as `m:ss`. */
 export const minutes = (seconds) => `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`;
 

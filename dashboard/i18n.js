@@ -10,7 +10,7 @@ const BUTTONS = document.querySelectorAll(".languages button");
 
 /** @type {Record<string, [string, string]>} */
 const WORDS = {
-  "tagline": ["drone deliveries over Rome", "consegne con droni su Roma"],
+  "city.rome": ["Rome", "Roma"],
   "views": ["Views", "Viste"],
   "view.live": ["Live", "Dal vivo"],
   "view.cluster": ["Cluster", "Cluster"],
@@ -31,8 +31,8 @@ const WORDS = {
   "back.whole": ["Connected again after {age}; nothing was missed.", "Di nuovo connessi dopo {age}; non manca nulla."],
   "back.anew": ["Connected again after {age}; everything read anew.", "Di nuovo connessi dopo {age}; tutto riletto."],
   "map.title": ["Live map", "Mappa dal vivo"],
-  "map.label": ["Map: {drones} drones, {flying} of them flying, {orders} open orders. Arrows move it, plus and minus zoom, N and P go through the drones, C through the charge points.",
-    "Mappa: {drones} droni, {flying} in volo, {orders} ordini aperti. Le frecce la spostano, più e meno ingrandiscono, N e P scorrono i droni, C i punti di ricarica."],
+  "map.label": ["Map: {drones} drones, {flying} of them flying, {orders} open orders. Arrows move it, plus and minus zoom, N and P go through the drones, C through the charge points, Z through the no-fly zones.",
+    "Mappa: {drones} droni, {flying} in volo, {orders} ordini aperti. Le frecce la spostano, più e meno ingrandiscono, N e P scorrono i droni, C i punti di ricarica, Z i divieti di volo."],
   "map.in": ["Zoom in", "Ingrandisci"],
   "map.out": ["Zoom out", "Riduci"],
   "map.fit": ["Show everything", "Mostra tutto"],
@@ -77,6 +77,7 @@ const WORDS = {
   "zone.n": ["zone {n}", "zona {n}"],
   "outside": ["outside", "fuori"],
   "no.fly": ["no flying here", "divieto di volo"],
+  "no.fly.off": ["not in force now", "ora non in vigore"],
   "show.order": ["Show order {id} on the map", "Mostra l’ordine {id} sulla mappa"],
   "show.drone": ["Show {id} on the map", "Mostra {id} sulla mappa"],
   "detail": ["Details", "Dettagli"],

@@ -21,7 +21,7 @@ addWords({
   "legend.later": ["way after the pick-up", "tratta dopo il ritiro"],
   "legend.route": ["selected order, from A to B", "ordine selezionato, da A a B"],
   "legend.charge": ["charge point", "punto di ricarica"],
-  "legend.here": ["drones that charge there", "droni lì in carica"],
+  "legend.here": ["drones that charge there / slots", "droni lì in carica / posti"],
   "legend.queue": ["drones that wait for a slot", "droni in coda"],
   "legend.coming": ["drones on their way there", "droni in arrivo"],
   "legend.zone": ["border of a zone", "confine di una zona"],
@@ -66,10 +66,11 @@ const SIGNS = {
   ],
   "legend.places": [
     ["legend.charge", "charging", drawn(circle(7.5), 1), solid("M9 3 5 9h3l-1 4 4-6H8Z")],
-    ["legend.here", "charging", written("2")],
+    ["legend.here", "charging", written("2/4")],
     ["legend.queue", "failed", written("‖3")],
     ["legend.coming", "map-label", written("+1")],
     ["no.fly", "failed", drawn(`${BOX}m0 12 12-12m-6 12 12-12m-6 12 12-12`, 1)],
+    ["no.fly.off", "map-label", drawn(BOX, 1, "3 2")],
     ["legend.zone", "map-line", drawn(BOX, 1)],
     ["legend.outside", "map-out", solid(BOX)],
     ["legend.river", "map-water", drawn(LINE, 4)],
@@ -79,10 +80,12 @@ const SIGNS = {
   ],
 };
 
+const OF_SKETCH = new Set(["legend.river", "legend.park", "legend.road", "legend.wall"]);
+
 function item([key, colour, ...parts]) {
   const sign = svg("svg", { viewBox: "-8 -1 32 18", "aria-hidden": "true" }, ...parts);
   sign.style.color = `var(--${colour})`;
-  return el("li", {}, sign, el("span", { "data-i18n": key }));
+  return el("li", { class: OF_SKETCH.has(key) && "sketch" }, sign, el("span", { "data-i18n": key }));
 }
 
 export function fillLegend(root) {

@@ -61,7 +61,7 @@ function drawRemaining(context, map, visible) {
   const { camera, scene, colour } = map;
   const flying = visible.flatMap((entry) => {
     const order = scene.open.get(entry.drone.current_delivery);
-    return order && order.leg ? [{ ...entry, order, target: order.leg === "to_origin" ? order.origin : order.destination }] : [];
+    return order && order.leg ? [{ ...entry, order }] : [];
   });
   for (const leg of ["to_origin", "to_destination"]) {
     context.strokeStyle = colour.in_flight;
@@ -69,10 +69,10 @@ function drawRemaining(context, map, visible) {
     context.lineWidth = 1.5;
     context.setLineDash(leg === "to_origin" ? [1, 5] : []);
     context.beginPath();
-    for (const { order, target, x, y } of flying) {
+    for (const { drone, order, x, y } of flying) {
       if (order.leg !== leg) continue;
       context.moveTo(x, y);
-      context.lineTo(camera.x(target.lon), camera.y(target.lat));
+      for (const { lat, lon } of map.ways.ahead(drone, order)) context.lineTo(camera.x(lon), camera.y(lat));
     }
     context.stroke();
   }

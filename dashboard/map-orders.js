@@ -1,9 +1,12 @@
 // The layer of the map that changes a few times a second: charge points, parked drones, orders, and the selected route.
 
 import { count } from "/dashboard/format.js";
+import { Labels } from "/dashboard/map-labels.js";
 
 export const CHARGE_PX = 10; // radius of a charge point's symbol
-export const AT_CHARGE_DEG = 0.0006;
+const CHARGERS_MAX = 60; // with more in view, those without drones are dots
+const DOT_PX = 5;
+const NAME_ABOVE_PX = 18; // inside the ring of parked drones
 const PIN_PX = 9;
 const LINES_MAX = 150; // more lines than this hide the city
 
@@ -11,19 +14,48 @@ const LINES_MAX = 150; // more lines than this hide the city
 
 /** @param {CanvasRenderingContext2D} context @param {LiveMap} map */
 export function drawOrders(context, map) {
-  if (map.zones) for (const point of chargePoints(map.zones, map.scene.drones)) drawCharge(context, map, point);
+  drawSelectedZone(context, map);
+  drawChargers(context, map);
   for (const crowd of map.crowds) drawLabel(context, map, map.camera.x(crowd.lon), map.camera.y(crowd.lat) - 27, [[`P ${count(crowd.count)}`, map.colour["map-label"]]]);
   if (map.showsOrders) drawOpen(context, map);
   drawRoute(context, map, map.draft ? [map.draft.origin, map.draft.destination] : map.selected.route);
 }
 
+function drawSelectedZone(context, map) {
+  const zone = map.noFlyZone(map.selected.nofly);
+  if (!zone) return;
+  context.strokeStyle = map.colour.accent;
+  context.lineWidth = 3;
+  context.lineJoin = "round";
+  context.beginPath();
+  zone.shape.trace(context, map.camera);
+  context.stroke();
+}
+
+function drawChargers(context, map) {
+  const { camera, colour } = map;
+  const visible = chargePoints(map).map((point) => ({ ...point, x: camera.x(point.charger.pos.lon), y: camera.y(point.charger.pos.lat) }))
+    .filter(({ x, y }) => x > -CHARGE_PX && y > -CHARGE_PX && x < camera.width + CHARGE_PX && y < camera.height + CHARGE_PX);
+  const labels = new Labels(context, map);
+  for (const point of visible) {
+    const { charger, here, waiting, coming, x, y } = point;
+    if (visible.length > CHARGERS_MAX && !(here.length + waiting.length + coming.length) && charger.id !== map.selected.charge) {
+      context.fillStyle = colour.charging;
+      context.fillRect(x - DOT_PX / 2, y - DOT_PX / 2, DOT_PX, DOT_PX);
+      continue;
+    }
+    drawCharge(context, map, point);
+    if (charger.name && visible.length <= CHARGERS_MAX) labels.add(charger.name, x, y - NAME_ABOVE_PX, colour.charging);
+  }
+}
+
 /** The way of one order from A to B. A draft may lack either end. */
-function drawRoute(context, { camera, colour, font }, places) {
+function drawRoute(context, { camera, colour, font, draft, selected }, places) {
   context.strokeStyle = colour.accent;
   context.lineWidth = 2.5;
   context.beginPath();
   for (const place of places) if (place) context.lineTo(camera.x(place.lon), camera.y(place.lat));
-  context.stroke();
+  if (draft || !selected.hasNoWay) context.stroke();
   context.font = `700 11px ${font}`;
   for (const [letter, place] of [["A", places[0]], ["B", places.at(-1)]]) {
     if (!place) continue;
@@ -72,7 +104,7 @@ function drawOpen(context, map) {
 }
 
 /** Lines from origins to destinations. */
-function drawWays(context, { colour }, visible) {
+function drawWays(context, { camera, colour, ways }, visible) {
   const line = (dash, alpha, tone, chosen) => {
     context.setLineDash(dash);
     context.globalAlpha = alpha;
@@ -82,7 +114,7 @@ function drawWays(context, { colour }, visible) {
     for (const way of visible) {
       if (!chosen(way.order)) continue;
       context.moveTo(way.x, way.y);
-      context.lineTo(way.toX, way.toY);
+      for (const { lat, lon } of ways.ofOrder(way.order) ?? []) context.lineTo(camera.x(lon), camera.y(lat));
     }
     context.stroke();
   };
@@ -95,34 +127,27 @@ function drawWays(context, { colour }, visible) {
 /**
  * Every charge point with the drones that charge there, that wait there for a slot (sorted by turn), and that
  * are on their way to it.
- * @param {any} zones answer of GET /zones @param {Map<string, any>} drones
+ * @param {LiveMap} map
  */
-export function chargePoints(zones, drones) {
-  const points = zones.zones.map((zone) => ({ zone, charge: zone.charge, here: [], waiting: [], coming: [] }));
-  const far = ({ charge: { lat, lon } }, pos) => (lat - pos.lat) ** 2 + ((lon - pos.lon) * 0.744) ** 2;
-  for (const drone of drones.values()) {
+export function chargePoints({ city, chargers, scene }) {
+  const byCharger = new Map(chargers.map((charger) => [charger, { charger, here: [], waiting: [], coming: [] }]));
+  for (const drone of chargers.length ? scene.drones.values() : []) {
     const { status, at_charge, pos, charge_at, charge_queue } = drone;
     if ((status !== "charging" && status !== "retiring") || !pos) continue;
     const target = at_charge ? pos : (charge_at ?? pos);
-    let best = points[0];
-    for (const point of points) if (far(point, target) < far(best, target)) best = point;
-    if (!best) break;
-    if (!at_charge) best.coming.push(drone);
-    else if (Math.abs(pos.lat - best.charge.lat) < AT_CHARGE_DEG && Math.abs(pos.lon - best.charge.lon) < AT_CHARGE_DEG) {
-      (charge_queue > 0 ? best.waiting : best.here).push(drone);
-    }
+    const point = byCharger.get(city.chargerAt(target) ?? (at_charge ? undefined : city.nearestCharger(target)));
+    point?.[!at_charge ? "coming" : charge_queue > 0 ? "waiting" : "here"].push(drone);
   }
+  const points = [...byCharger.values()];
   for (const { waiting } of points) waiting.sort((a, b) => a.charge_queue - b.charge_queue);
   return points;
 }
 
 /** The symbol of a charge point, with the numbers of drones that charge, wait (‖) and approach (+). */
-function drawCharge(context, { colour, camera, font, selected }, { zone, charge, here, waiting, coming }) {
-  const x = camera.x(charge.lon);
-  const y = camera.y(charge.lat);
+function drawCharge(context, { colour, font, selected }, { charger, x, y, here, waiting, coming }) {
   context.fillStyle = colour["map-halo"];
-  context.strokeStyle = selected.charge === zone.name ? colour.accent : colour.charging;
-  context.lineWidth = selected.charge === zone.name ? 3 : 1.5;
+  context.strokeStyle = selected.charge === charger.id ? colour.accent : colour.charging;
+  context.lineWidth = selected.charge === charger.id ? 3 : 1.5;
   context.beginPath();
   context.arc(x, y, CHARGE_PX, 0, 2 * Math.PI);
   context.fill();
@@ -131,8 +156,8 @@ function drawCharge(context, { colour, camera, font, selected }, { zone, charge,
   context.beginPath();
   for (const [dx, dy] of [[1, -6.5], [-4, 1.5], [-0.4, 1.5], [-1, 6.5], [4, -1.5], [0.4, -1.5]]) context.lineTo(x + dx, y + dy);
   context.fill();
-  const parts = [[String(here.length), colour.charging], [`‖${waiting.length}`, colour.failed], [`+${coming.length}`, colour["map-label"]]];
-  const said = parts.filter((_, index) => [here, waiting, coming][index].length || (index === 0 && waiting.length + coming.length));
+  const parts = [[charger.slots ? `${here.length}/${charger.slots}` : String(here.length), colour.charging], [`‖${waiting.length}`, colour.failed], [`+${coming.length}`, colour["map-label"]]];
+  const said = parts.filter((_, index) => [here, waiting, coming][index].length || (index === 0 && (charger.slots || waiting.length + coming.length)));
   if (said.length) drawLabel(context, { colour, font }, x, y + 12, said);
 }
 

@@ -1,7 +1,7 @@
 // Drones that stand at one place. A few form a ring, so that each is visible. Many become one sign with their number, so that they do not
 // hide the drones that fly.
 
-import { AT_CHARGE_DEG } from "/dashboard/map-orders.js";
+import { AT_CHARGE_DEG } from "/dashboard/city.js";
 import { SPRITE_PX } from "/dashboard/sprites.js";
 
 const LARGE_FLEET = 150;
@@ -12,14 +12,13 @@ const RING_MIN_PX = 36; // leaves room for a charge point's symbol and numbers
  * Writes each drone's offset in pixels into `offsets`; NaN hides a drone in a crowd. Returns the crowds.
  * @param {import("/dashboard/map.js").LiveMap} map @returns {{lat: number, lon: number, count: number}[]}
  */
-export function park({ scene: { tracks, drones }, offsets, shows, selected, zones }) {
-  const chargers = zones?.zones.map(({ charge }) => charge) ?? [];
+export function park({ scene: { tracks, drones }, offsets, shows, selected, city, showsFleet }) {
   const groups = new Map();
   for (const [id, slot] of tracks.slots) {
     const drone = drones.get(id);
     if (!drone || drone.status === "busy" || !shows(drone)) continue;
     const [lat, lon] = [tracks.lat[slot], tracks.lon[slot]];
-    const charger = chargers.find((at) => Math.abs(at.lat - lat) < AT_CHARGE_DEG && Math.abs(at.lon - lon) < AT_CHARGE_DEG);
+    const charger = showsFleet ? city?.chargerAt({ lat, lon }) : undefined;
     const key = charger ?? Math.round(lat / AT_CHARGE_DEG) * 1e6 + Math.round(lon / AT_CHARGE_DEG);
     if (!groups.has(key)) groups.set(key, { lat, lon, charger, slots: [] });
     groups.get(key).slots.push(slot);

@@ -4,19 +4,20 @@
 // Details depend on the number of drones in view. A few have their battery, heading and trail (map-drones.js). More
 // have a small picture and a short trail (swarm.js). Very many are tiny and have no trail.
 
-import { drawBase, noFlyOf } from "/dashboard/basemap.js";
+import { drawBase } from "/dashboard/basemap.js";
 import { Camera, handControl } from "/dashboard/camera.js";
 import { byId } from "/dashboard/dom.js";
-import { onLanguage, t, zoneName } from "/dashboard/i18n.js";
+import { onLanguage, t } from "/dashboard/i18n.js";
 import { drawFew, drawSelected } from "/dashboard/map-drones.js";
+import { NoFlyLayer } from "/dashboard/map-no-fly.js";
 import { CHARGE_PX, chargePoints, drawOrders } from "/dashboard/map-orders.js";
 import { park } from "/dashboard/map-parking.js";
-import { cached, orderPath } from "/dashboard/request.js";
 import { smallCode, smallPictures, SPRITE_PX, Sprites } from "/dashboard/sprites.js";
 import { STRIDE } from "/dashboard/swarm-pixels.js";
 import { Swarm } from "/dashboard/swarm.js";
 import { Tiles } from "/dashboard/tiles.js";
 import { TRAIL } from "/dashboard/tracks.js";
+import { Ways } from "/dashboard/ways.js";
 
 const TONES = [
   "idle", "busy", "charging", "retiring", "inactive", "lost", "pending", "assigned", "in_flight", "failed", "text", "muted", "accent",
@@ -38,7 +39,7 @@ const FOLLOW_PART = 0.12; // of the way per frame
 
 export class LiveMap {
   /** @param {Scene} scene @param {object} options
-   *  @param {(what: {drone?: string, order?: string, charge?: string}) => void} [options.pick] the user has chosen something
+   *  @param {(what: {drone?: string, order?: string, charge?: string, nofly?: string}) => void} [options.pick] the user has chosen something
    *  @param {(place: {lat: number, lon: number}) => void} [options.mark] the user has clicked a place for a new order
    *  @param {boolean} [options.showsFleet] false leaves out zones and charge points, which mean nothing to a customer */
   constructor(scene, { pick = () => {}, mark, showsFleet = true }) {
@@ -54,9 +55,12 @@ export class LiveMap {
     this.contexts = Object.fromEntries(Object.entries(layers).map(([name, canvas]) => [name, canvas.getContext("2d")]));
     this.camera = new Camera();
     this.tiles = new Tiles(() => { this.drawnVersion = -1; });
-    this.zones = null;
+    /** @type {import("/dashboard/city.js").City|null} */
+    this.city = null;
+    this.noFly = new NoFlyLayer();
+    this.forgetWays();
     this.scene = scene;
-    this.selected = { first: null, order: null, drone: null, charge: null, route: [] };
+    this.selected = { first: null, order: null, drone: null, charge: null, nofly: null, route: [] };
     this.viewBefore = null; // the view before the map moved to a selection
     this.draft = null;
     this.crowds = [];
@@ -78,7 +82,7 @@ export class LiveMap {
       onClick: (x, y) => (this.draft ? mark(this.camera.placeAt(x, y)) : this.pick(this.at(x, y))),
       onHand: () => this.release(),
       onStep: (by) => this.step(by),
-      onCharge: () => this.stepCharge(),
+      onNext: (kind) => this.stepPlace(kind),
     });
   }
 
@@ -93,6 +97,7 @@ export class LiveMap {
 
   /** Marks everything to be drawn again. */
   redraw() {
+    this.noFly.forget();
     this.drawnVersion = -1;
     this.ordersDrawn.at = -Infinity;
     this.ordersDrawn.version = -1;
@@ -100,12 +105,22 @@ export class LiveMap {
     this.isDirty = true;
   }
 
-  /** Takes the answer of GET /zones, once there is one. */
-  setZones(zones) {
-    if (this.zones || !zones) return;
-    this.zones = this.showsFleet ? zones : { ...zones, zones: [] };
-    this.camera.setBounds(zones.bounds);
+  /** Takes the newest city, and follows its zones' times of validity. The view stays unless the area has changed. */
+  setCity(city) {
+    if (!city) return;
+    const zonesChanged = city.setTime(this.scene.now());
+    if (city === this.city && !zonesChanged) return;
+    this.city = city;
+    if (JSON.stringify(city.extent) !== JSON.stringify(this.camera.bounds)) {
+      this.release();
+      this.camera.setBounds(city.extent);
+    }
+    this.forgetWays();
     this.redraw();
+  }
+
+  forgetWays() {
+    this.ways = new Ways(this.city, () => { this.ordersDrawn.changes = -1; });
   }
 
   setScene(scene) {
@@ -121,11 +136,11 @@ export class LiveMap {
     this.redraw();
   }
 
-  /** @param {{first: "order"|"drone"|"charge"|null, order: string|null, drone: string|null, charge: string|null}} chosen */
+  /** @param {{first: "order"|"drone"|"charge"|"nofly"|null, order: string|null, drone: string|null, charge: string|null, nofly?: string|null}} chosen */
   select(chosen) {
     const order = chosen.order && this.scene.order(chosen.order);
-    const detour = order && noFlyOf(this.zones).length ? cached(`${orderPath(order.id)}/route`) : null;
-    const selected = { ...chosen, route: order && detour !== undefined ? (detour?.points ?? [order.origin, order.destination]) : [] };
+    const way = order ? this.ways.ofOrder(order, true) : undefined;
+    const selected = { ...chosen, route: way === undefined ? [] : (way ?? [order.origin, order.destination]), hasNoWay: way === null };
     if (JSON.stringify(selected) === JSON.stringify(this.selected)) return;
     this.selected = selected;
     this.redraw();
@@ -141,15 +156,17 @@ export class LiveMap {
 
   /** Moves to what is selected, or back when nothing is. Returns false while its place is not known. */
   showSelected() {
-    const { camera, selected: { first, drone, charge, route } } = this;
+    const { camera, selected: { first, drone, charge, nofly, route } } = this;
     this.follows = first === "drone";
     if (!first) {
       if (this.viewBefore) camera.set(this.viewBefore);
       this.viewBefore = null;
       return true;
     }
-    const places = [...(first === "order" ? route : []), this.scene.drones.get(drone)?.pos, this.zones?.zones.find(({ name }) => name === charge)?.charge].filter(Boolean);
-    if (!this.zones || !places.length || (first === "order" && !route.length) || camera.width === 1) return false;
+    const shape = this.noFlyZone(nofly)?.shape;
+    const corners = shape ? [{ lat: shape.south, lon: shape.west }, { lat: shape.north, lon: shape.east }] : [];
+    const places = [...(first === "order" ? route : corners), this.scene.drones.get(drone)?.pos, this.chargers.find(({ id }) => id === charge)?.pos].filter(Boolean);
+    if (!this.city || !places.length || (first === "order" && !route.length) || camera.width === 1) return false;
     this.viewBefore ??= { lat: camera.lat, lon: camera.lon, zoom: camera.zoom };
     camera.frame(places);
     return true;
@@ -198,9 +215,9 @@ export class LiveMap {
       this.ordersDrawn.changes = -1; // that layer has the numbers of crowds and charge points
     }
     if (this.follows) this.followOn();
-    const viewChanged = camera.version !== this.drawnVersion;
+    const viewChanged = camera.version !== this.drawnVersion || this.noFly.isDue;
     if (viewChanged) {
-      drawBase(this.begin("base"), camera, this.colour, this.font, this.zones, zoneName, this.tiles, this.scale);
+      drawBase(this.begin("base"), this);
       this.drawnVersion = camera.version;
       this.layers.drones.dataset.view = `${camera.zoom.toFixed(3)} ${camera.lat.toFixed(5)} ${camera.lon.toFixed(5)}`;
     }
@@ -356,23 +373,22 @@ export class LiveMap {
   /** Finds what is drawn at this position of the canvas. */
   at(x, y) {
     let best = { far: PICK_PX };
-    for (const { name, charge } of this.zones?.zones ?? []) {
-      // Only the symbol: the drones are arranged around it.
-      if (Math.hypot(this.camera.x(charge.lon) - x, this.camera.y(charge.lat) - y) <= CHARGE_PX) return { charge: name };
-    }
+    const place = this.camera.placeAt(x, y);
+    const charger = this.city?.nearestCharger(place, this.chargers);
+    // Only the symbol: the drones are arranged around it.
+    if (charger && Math.hypot(this.camera.x(charger.pos.lon) - x, this.camera.y(charger.pos.lat) - y) <= CHARGE_PX) return { charge: charger.id };
     for (let index = 0; index < this.seenCount; index += 1) {
       const far = Math.hypot(this.seenX[index] - x, this.seenY[index] - y);
       if (far < best.far) best = { far, drone: this.ids[this.seen[index]] };
     }
     if (best.drone) return { drone: best.drone };
-    if (!this.showsOrders) return {};
-    for (const order of this.scene.open.values()) {
+    for (const order of this.showsOrders ? this.scene.open.values() : []) {
       for (const point of [order.origin, order.destination]) {
         const far = Math.hypot(this.camera.x(point.lon) - x, this.camera.y(point.lat) - y);
         if (far < best.far) best = { far, order: order.id };
       }
     }
-    return best.order ? { order: best.order } : {};
+    return best.order ? { order: best.order } : { nofly: this.city?.noFlyAt(place)[0]?.id };
   }
 
   /** Selects the next or previous one of the shown drones. */
@@ -385,15 +401,24 @@ export class LiveMap {
     if (ids[next] !== this.selected.drone) this.pick({ drone: ids[next] });
   }
 
-  /** Selects the next charge point, by zone. */
-  stepCharge() {
-    const names = (this.zones?.zones ?? []).map((zone) => zone.name);
-    if (names.length) this.pick({ charge: names[(names.indexOf(this.selected.charge) + 1) % names.length] });
+  /** The chargers that the map shows. */
+  get chargers() {
+    return (this.showsFleet && this.city?.chargers) || [];
   }
 
-  /** The charge point with this name and its drones, see chargePoints; undefined when there is none. */
-  chargePoint(name) {
-    return this.zones ? chargePoints(this.zones, this.scene.drones).find(({ zone }) => zone.name === name) : undefined;
+  /** Selects the next charge point or no-fly zone. @param {"charge"|"nofly"} kind */
+  stepPlace(kind) {
+    const places = kind === "charge" ? this.chargers : (this.city?.noFly ?? []);
+    if (places.length) this.pick({ [kind]: places[(places.findIndex(({ id }) => id === this.selected[kind]) + 1) % places.length].id });
+  }
+
+  /** The charge point with this id and its drones, see chargePoints; undefined when there is none. */
+  chargePoint(id) {
+    return chargePoints(this).find(({ charger }) => charger.id === id);
+  }
+
+  noFlyZone(id) {
+    return id ? this.city?.noFly.find((zone) => zone.id === id) : undefined;
   }
 
   /** Describes the map for screen readers. */

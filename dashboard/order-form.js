@@ -37,11 +37,6 @@ function pointOf(text) {
   return found && { lat: decimal(found[1]), lon: decimal(found[2]) };
 }
 
-function isInside({ lat, lon }, { lat_min, lat_max, lon_min, lon_max }) {
-  const east = (to) => (to - lon_min + 360) % 360; // an area may lie across longitude 180°
-  return lat >= lat_min && lat <= lat_max && east(lon) <= east(lon_max);
-}
-
 export class OrderForm {
   /** @param {HTMLFormElement} root @param {import("/dashboard/map.js").LiveMap} map @param {(order: any) => void} onPlaced */
   constructor(root, map, onPlaced) {
@@ -94,10 +89,10 @@ export class OrderForm {
   /** What is wrong with a field, as a function that gives the words; null when it is good. */
   check(name) {
     const text = this.fields[name].value;
-    const say = (key) => () => t(key, { field: t(`form.${name}`), text, example: point(this.map.camera) });
+    const say = (key) => () => t(key, { field: t(`form.${name}`), text, example: point(this.map.city?.exampleTrip()?.origin) });
     if (name === "weight") return weightOf(text) > 0 ? null : say("form.noWeight");
     if (!pointOf(text)) return say(text ? "form.noPoint" : `form.ask.${name}`);
-    return isInside(pointOf(text), this.map.camera.bounds) ? null : say("form.outside");
+    return (this.map.city?.serves(pointOf(text)) ?? true) ? null : say("form.outside");
   }
 
   order() {

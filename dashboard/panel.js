@@ -1,13 +1,13 @@
-// The card about the selected drone, order or charge point.
+// The card about the selected drone, order, charge point or no-fly zone.
 
 import { CardBody, orderFacts, orderSteps } from "/dashboard/card.js";
+import { chargerCard, noFlyCard } from "/dashboard/city-cards.js";
 import { button, el, setAttribute, setBadge, setText } from "/dashboard/dom.js";
 import { amount, point, shortId, zone } from "/dashboard/format.js";
 import { t, typeName } from "/dashboard/i18n.js";
 import { OrderActions } from "/dashboard/order-actions.js";
 
 const FLOWN_MAX = 12;
-const CHARGING_MAX = 20;
 
 export class Panel {
   /** @param {HTMLElement} root @param {import("/dashboard/map.js").LiveMap} map @param {(what: object) => void} select */
@@ -32,7 +32,8 @@ export class Panel {
     this.follow.hidden = !selected.drone;
     const order = selected.first === "order" ? scene.order(selected.order) : null;
     this.actions.show(order, scene.isLive);
-    if (selected.first === "charge") this.showCharge(selected.charge);
+    if (selected.first === "charge") this.fill(...chargerCard(this.map, selected.charge));
+    else if (selected.first === "nofly") this.fill(...noFlyCard(this.map, selected.nofly));
     else if (selected.first === "drone") this.showDrone(selected.drone, scene);
     else this.showOrder(selected.order, order, scene);
   }
@@ -54,15 +55,6 @@ export class Panel {
     const flown = [...scene.orders.values()].filter((order) => order.drone_id === id).sort((a, b) => b.timestamp - a.timestamp);
     const links = flown.slice(0, FLOWN_MAX).map((order) => ({ order: order.id, text: shortId(order.id), status: order.status }));
     this.fill(id, drone.status, [{ facts }, { title: t("detail.flown") }, links.length ? { links } : { note: t("detail.noOrders") }]);
-  }
-
-  showCharge(name) {
-    const found = this.map.chargePoint(name);
-    this.fill(t("charge.title", { zone: zone(name) }), null, ["here", "waiting", "coming"].flatMap((group) => {
-      const drones = found?.[group] ?? [];
-      const links = drones.slice(0, CHARGING_MAX).map(({ id, battery, status }) => ({ drone: id, text: `${id} · ${amount(battery, " %")}`, status }));
-      return [{ title: t(`charge.${group}`, { count: drones.length }) }, { links }];
-    }));
   }
 
   showOrder(id, order, scene) {

@@ -21,17 +21,17 @@ export function roundUp(value) {
 }
 
 export class Plot {
-  /** @param {HTMLElement} root @param {{lines: string[], unit: string, target?: number}} what the classes of its lines */
-  constructor(root, { lines, unit, target = null }) {
+  /** @param {HTMLElement} root @param {{lines: string[], unit: string}} what the classes of its lines */
+  constructor(root, { lines, unit }) {
     this.unit = unit;
-    this.target = target;
+    this.target = null; // the height of the dashed line, if any
     this.names = lines;
     const svg = draw(root, "svg", { viewBox: `0 0 ${WIDE} ${HIGH}`, preserveAspectRatio: "none", role: "img" });
     this.svg = svg;
     for (const part of [0.25, 0.5, 0.75]) draw(svg, "line", { class: "grid", x1: WIDE * part, x2: WIDE * part, y1: 0, y2: HIGH });
     draw(svg, "line", { class: "grid", x1: 0, x2: WIDE, y1: HIGH / 2, y2: HIGH / 2 });
     this.area = draw(svg, "path", { class: `area ${lines[0]}` });
-    this.limit = target === null ? null : draw(svg, "line", { class: "limit", x1: 0, x2: WIDE });
+    this.limit = draw(svg, "line", { class: "limit", x1: 0, x2: WIDE });
     this.lines = lines.map((name) => draw(svg, "path", { class: `line ${name}` }));
     this.top = document.createElement("span");
     this.top.className = "plot-top muted";
@@ -59,7 +59,8 @@ export class Plot {
     const y = (value) => (HIGH - 2 - (value / top) * (HIGH - 6)).toFixed(1);
     series.forEach((values, index) => this.lines[index].setAttribute("d", this.way(values, y)));
     this.area.setAttribute("d", this.way(series[0], y, true));
-    if (this.limit) for (const end of ["y1", "y2"]) this.limit.setAttribute(end, y(this.target));
+    this.limit.setAttribute("visibility", this.target === null ? "hidden" : "visible");
+    for (const end of ["y1", "y2"]) this.limit.setAttribute(end, y(this.target ?? 0));
     this.top.textContent = `${number(top)}${this.unit}`;
     this.say();
   }

@@ -3,26 +3,31 @@
 import { addWords, number, onLanguage, t, translate } from "/dashboard/i18n.js";
 import { percentile } from "/dashboard/history.js";
 import { el, setText } from "/dashboard/dom.js";
-import { amount } from "/dashboard/format.js";
+import { amount, duration } from "/dashboard/format.js";
 import { Plot } from "/dashboard/plot.js";
-import { Answers, budget, judge, TARGETS } from "/dashboard/slo.js";
+import { cached } from "/dashboard/request.js";
+import { Answers, budget, judge, targetsOf } from "/dashboard/slo.js";
 
 addWords({
-  "slo.assign": ["Assigned within {max} s", "Assegnati entro {max} s"],
-  "slo.deliver": ["Delivered within {max} s", "Consegnati entro {max} s"],
-  "slo.api": ["API answers within {max} ms", "API risponde entro {max} ms"],
-  "slo.kept": ["kept", "mantenuta"],
-  "slo.risk": ["at risk", "a rischio"],
-  "slo.broken": ["broken", "non mantenuta"],
-  "slo.unknown": ["not enough data", "pochi dati"],
-  "slo.budget": ["error budget {left} %, burn {long}× 1 h, {short}× 5 min", "margine d’errore {left} %, consumo {long}× 1 h, {short}× 5 min"],
-  "slo.left": ["budget {left} %", "margine {left} %"],
+  "slo.assign": ["Assigned within {max}", "Assegnati entro {max}"],
+  "slo.pickUp": ["Picked up within {max}", "Ritirati entro {max}"],
+  "slo.deliver": ["Delivered within {max}", "Consegnati entro {max}"],
+  "slo.api": ["API answers within {max}", "API risponde entro {max}"],
+  "slo.kept": ["Kept: the target is {target}", "Mantenuta: obiettivo {target}"],
+  "slo.risk": ["At risk: the target is {target}", "A rischio: obiettivo {target}"],
+  "slo.broken": ["Broken: the target is {target}", "Violata: obiettivo {target}"],
+  "slo.unknown": ["Too few to judge yet", "Ancora pochi dati"],
+  "slo.half": ["Half within {time}", "Metà entro {time}"],
+  "slo.times": ["Half took at most {p50}, 95 % at most {p95}, and 99 % at most {p99}.", "La metà ha richiesto al più {p50}, il 95 % al più {p95} e il 99 % al più {p99}."],
+  "slo.budget": ["{good} of {events} were in time. {left} % of the error budget is left. It was spent at {long} times the allowed rate over {longTime}, and {short} times over {shortTime}.",
+    "In tempo: {good} su {events}. Resta il {left} % del margine d’errore, consumato a {long} volte il ritmo ammesso in {longTime} e a {short} volte in {shortTime}."],
   "slo.gap": ["Above the best possible", "Oltre il minimo possibile"],
-  "slo.gapOf": ["mean {mean} · bound {bound} · {count} deliveries", "media {mean} · limite {bound} · {count} consegne"],
+  "slo.gapOf": ["{mean} on average\n{bound} at best", "In media {mean}\nAl meglio {bound}"],
+  "slo.gapCount": ["Deliveries counted: {count}", "Consegne contate: {count}"],
   "slo.gapSpeed": ["drones fly faster than SPEED_BASE_KMH and TIME_SCALE say", "i droni volano più veloci di SPEED_BASE_KMH e TIME_SCALE"],
   "slo.help": ["What it means: {what}", "Che cosa significa: {what}"],
-  "slo.promise": ["{share} % of the last hour’s are to do so. The error budget is the rest; burn says how many times faster than allowed it is used up.",
-    "Vale per il {share} % dell’ultima ora. Il resto è il margine d’errore; il consumo dice quante volte più in fretta del dovuto si esaurisce."],
+  "slo.promise": ["The share that was in time during the last {window}. The promise is {target}; the rest is the error budget.",
+    "La quota in tempo nell’arco di {window}. La promessa è il {target}; il resto è il margine d’errore."],
   "slo.gapHelp": [
     "How much longer the deliveries of the last {min} minutes took, on average, than the lower bound: what no dispatcher could beat on these orders, "
       + "with a drone at every door or the whole fleet in one. So it is the most that is left to gain, and 0 % is out of reach.",
@@ -32,17 +37,18 @@ addWords({
   "history.note": ["per minute; from the orders’ own records", "al minuto; dai dati degli ordini stessi"],
   "history.flow": ["Ordered and delivered a minute", "Ordinati e consegnati al minuto"],
   "history.backlog": ["Waiting for a drone", "In attesa di un drone"],
-  "history.assign": ["Time to assign, p50 and p95", "Tempo di assegnazione, p50 e p95"],
-  "history.deliver": ["Time to deliver, p50 and p95", "Tempo di consegna, p50 e p95"],
+  "history.assign": ["Assigned within: half / 95 %", "Assegnati entro: metà / 95 %"],
+  "history.deliver": ["Delivered within: half / 95 %", "Consegnati entro: metà / 95 %"],
   "history.ago": ["60 min ago", "60 min fa"],
   "history.half": ["30 min", "30 min"],
   "history.now": ["now", "ora"],
 });
 
 const PLOTS_EVERY_SEC = 5; // they have a point for each minute
+const TARGETS_EVERY_MS = 10_000; // they change when the gateways restart with other settings
+const BUILT_IN_NAME = /^(assigned in|delivered in|within) \d+ m?s$/; // these say no more than the tile's own words
 
-const seconds = (value) => amount(value, " s", value < 10 ? 1 : 0);
-const millis = (value) => amount(value, " ms");
+const percent = (value) => `${number(value, String(value).split(".")[1]?.length ?? 0)} %`;
 
 export class Promises {
   /** @param {HTMLElement} strip @param {HTMLElement} plots @param {import("/dashboard/history.js").History} history */
@@ -50,19 +56,33 @@ export class Promises {
     this.history = history;
     this.answers = new Answers();
     this.latency = null;
-    this.tiles = Object.keys(TARGETS).map((name) => this.tile(strip, name));
-    this.gap = this.tile(strip, "gap");
+    this.spec = null;
+    this.tiles = [];
+    this.gap = this.tile("gap");
+    strip.append(this.gap.node);
     this.plots = [
-      this.plot(plots, "flow", ["a", "b"], "", null, ["ordered", "delivered"]),
-      this.plot(plots, "backlog", ["c"], "", null, ["backlog"]),
-      this.plot(plots, "assign", ["a", "d"], " s", TARGETS.assign.maxSec, ["assign50", "assign95"]),
-      this.plot(plots, "deliver", ["a", "d"], " s", TARGETS.deliver.maxSec, ["deliver50", "deliver95"]),
+      this.plot(plots, "flow", ["a", "b"], "", ["ordered", "delivered"]),
+      this.plot(plots, "backlog", ["c"], "", ["backlog"]),
+      this.plot(plots, "assign", ["a", "d"], " s", ["assign50", "assign95"]),
+      this.plot(plots, "deliver", ["a", "d"], " s", ["deliver50", "deliver95"]),
     ];
     onLanguage(() => this.words());
     this.words();
   }
 
-  tile(strip, name) {
+  /** Makes a tile for each objective that the gateway states. */
+  followTargets() {
+    const spec = cached("/slo", TARGETS_EVERY_MS);
+    if (!spec || JSON.stringify(spec) === JSON.stringify(this.spec)) return;
+    this.spec = spec;
+    for (const { node } of this.tiles) node.remove();
+    this.tiles = targetsOf(spec).map((target) => ({ ...this.tile(target.kind), target }));
+    this.gap.node.before(...this.tiles.map(({ node }) => node));
+    for (const { name, plot } of this.plots) plot.target = this.tiles.find(({ target }) => target.kind === name)?.target.maxSec ?? null;
+    this.words();
+  }
+
+  tile(name) {
     const node = el("dl", { class: "tile slo" });
     node.dataset.testid = `slo-${name}`;
     const term = el("dt");
@@ -82,11 +102,10 @@ export class Promises {
     bar.append(fill);
     bar.setAttribute("aria-hidden", "true"); // the text beside it says the same
     node.append(term, value, more, bar, help);
-    strip.append(node);
-    return { name, node, label, ask, helpWords, figures, value, more, fill };
+    return { node, label, ask, helpWords, figures, value, more, fill };
   }
 
-  plot(root, name, lines, unit, target, series) {
+  plot(root, name, lines, unit, series) {
     const figure = el("figure", { class: "plot" });
     figure.dataset.testid = `plot-${name}`;
     const caption = el("figcaption");
@@ -99,21 +118,22 @@ export class Promises {
     }
     figure.append(caption, box, axis);
     root.append(figure);
-    return { name, caption, plot: new Plot(box, { lines, unit, target }), series, root: figure };
+    return { name, caption, plot: new Plot(box, { lines, unit }), series, root: figure };
   }
 
-  nameOf(name) {
-    const target = TARGETS[name];
-    return t(`slo.${name}`, { max: target?.maxSec ?? target?.maxMs });
+  nameOf({ kind, name, maxSec }) {
+    const words = t(`slo.${kind}`, { max: duration(maxSec, true) });
+    return BUILT_IN_NAME.test(name) ? words : `${words} (${name})`;
   }
 
   words() {
     this.plottedAt = -Infinity;
-    for (const { name, label, ask, helpWords } of [...this.tiles, this.gap]) {
-      const target = TARGETS[name];
-      label.textContent = this.nameOf(name);
+    for (const { target, label, ask, helpWords } of [...this.tiles, this.gap]) {
+      label.textContent = target ? this.nameOf(target) : t("slo.gap");
       ask.setAttribute("aria-label", t("slo.help", { what: label.textContent }));
-      helpWords.textContent = target ? t("slo.promise", { share: target.share * 100 }) : t("slo.gapHelp", { min: Math.round((this.latency?.window_sec ?? 900) / 60) });
+      helpWords.textContent = target
+        ? t("slo.promise", { target: percent(target.percent), window: duration(this.spec.long_sec) })
+        : t("slo.gapHelp", { min: Math.round((this.latency?.window_sec ?? 900) / 60) });
     }
     for (const { name, caption, plot, root } of this.plots) {
       caption.textContent = t(`history.${name}`);
@@ -140,40 +160,46 @@ export class Promises {
 
   /** How far the mean time to deliver is above its lower bound, see docs/dispatch.md. */
   showGap() {
-    const { node, value, more } = this.gap;
+    const { node, value, more, figures } = this.gap;
     const { gap = null, count = 0, mean_sec: mean, lower_bound_sec: bound } = this.latency?.bound ?? {};
-    const known = count > 0 ? t("slo.gapOf", { mean: seconds(mean), bound: seconds(bound), count }) : t("slo.unknown");
+    const known = count > 0 ? t("slo.gapOf", { mean: duration(mean), bound: duration(bound) }) : t("slo.unknown");
     setText(value, gap === null ? "–" : `+${amount(gap * 100, " %")}`);
     setText(more, gap === null && count > 0 && mean < bound ? t("slo.gapSpeed") : known);
+    setText(figures, t("slo.gapCount", { count }));
     node.dataset.gap = gap ?? "";
   }
 
-  /** Judges the promises. Returns those that are broken. @param {number} now Unix seconds */
+  /** Judges the promises. Returns the targets that are broken. @param {number} now Unix seconds */
   judge(now) {
-    const names = Object.keys(TARGETS);
-    this.budgets = Object.fromEntries(names.map((name) => [name, this.budgetOf(name, now)]));
-    return names.filter((name) => this.budgets[name].verdict === "broken");
+    this.followTargets();
+    for (const tile of this.tiles) tile.sum = this.budgetOf(tile.target, now);
+    return this.tiles.filter(({ sum }) => sum.verdict === "broken").map(({ target }) => target);
   }
 
-  budgetOf(name, now) {
-    const target = TARGETS[name];
-    const judged = name === "api" ? this.answers.judged() : [...this.history.facts.values()].map((fact) => judge(fact, target, now)).filter(Boolean);
-    return budget(judged, target.share, now);
+  budgetOf(target, now) {
+    const judged = target.kind === "api" ? this.answers.judged(target) : [...this.history.facts.values()].map((fact) => judge(fact, target, now)).filter(Boolean);
+    return budget(judged, target, this.spec, now);
   }
 
-  showTile({ name, node, figures: inHelp, value, more, fill }) {
-    const isApi = name === "api";
-    const sum = this.budgets[name];
-    const own = this.answers.all.map(({ ms }) => ms);
-    const figures = this.latency?.[name];
-    const [p50, p95, p99] = isApi
-      ? [0.5, 0.95, 0.99].map((share) => millis(percentile(own, share) ?? NaN))
-      : [figures?.p50_sec, figures?.p95_sec, figures?.p99_sec].map((one) => seconds(one ?? NaN));
-    const left = Math.round(Math.max(-9.99, sum.left) * 100);
-    setText(value, p95);
-    setText(more, `p95 · p50 ${p50} · p99 ${p99} · ${sum.verdict === "unknown" ? t("slo.unknown") : `${t(`slo.${sum.verdict}`)}, ${t("slo.left", { left })}`}`);
+  /** The times in seconds that half, 95 % and 99 % did not exceed. */
+  percentiles({ kind, figures }) {
+    if (kind !== "api") return ["p50_sec", "p95_sec", "p99_sec"].map((name) => this.latency?.[figures]?.[name] ?? NaN);
+    const own = this.answers.all.map(({ ms }) => ms / 1000);
+    return [0.5, 0.95, 0.99].map((share) => percentile(own, share) ?? NaN);
+  }
+
+  showTile({ target, sum, node, figures, value, more, fill }) {
+    const times = this.percentiles(target);
+    const [p50, p95, p99] = times.map((time) => duration(time));
+    const left = Math.round(Math.max(0, sum.left) * 100);
+    // Rounded down, and as exact as the target, so that a broken promise never shows the target's figure.
+    const step = 10 ** (String(target.percent).split(".")[1]?.length ?? 0);
+    setText(value, sum.events ? percent(Math.floor((100 * step * sum.good) / sum.events) / step) : "–");
+    const hasTimes = Number.isFinite(times[0]);
+    setText(more, [t(`slo.${sum.verdict}`, { target: percent(target.percent) }), hasTimes ? t("slo.half", { time: p50 }) : ""].join("\n"));
     node.dataset.verdict = sum.verdict;
-    setText(inHelp, t("slo.budget", { left, long: number(sum.long, 1), short: number(sum.short, 1) }));
-    fill.style.width = `${sum.verdict === "unknown" ? 0 : Math.max(0, Math.min(100, left))}%`;
+    const burns = { long: number(sum.long, 1), short: number(sum.short, 1), longTime: duration(this.spec.long_sec), shortTime: duration(this.spec.short_sec) };
+    setText(figures, [t("slo.budget", { ...sum, ...burns, left }), hasTimes ? t("slo.times", { p50, p95, p99 }) : ""].join(" "));
+    fill.style.width = `${sum.verdict === "unknown" ? 0 : left}%`;
   }
 }

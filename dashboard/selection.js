@@ -1,9 +1,9 @@
-// What is selected: an order, a drone or a charge point. It is part of the address, has a card, and the map moves to it.
+// What is selected: an order, a drone, a charge point or a no-fly zone. It is part of the address, has a card, and the map moves to it.
 
 import { onAddress, remember } from "/dashboard/address.js";
 import { Panel } from "/dashboard/panel.js";
 
-const KINDS = ["order", "drone", "charge"];
+const KINDS = ["order", "drone", "charge", "nofly"];
 
 export class Selection {
   /** @param {HTMLElement} card @param {import("/dashboard/map.js").LiveMap} map @param {(what: object) => void} select for the card's links */
@@ -13,7 +13,7 @@ export class Selection {
     onAddress("live", (address) => this.set(Object.fromEntries(address)));
   }
 
-  /** @param {{order?: string, drone?: string, charge?: string}} what */
+  /** @param {{order?: string, drone?: string, charge?: string, nofly?: string}} what */
   is(what) {
     return this.kind !== null && what[this.kind] === this.id;
   }
@@ -35,6 +35,7 @@ export class Selection {
       order: kind === "order" ? id : (kind === "drone" && map.scene.drones.get(id)?.current_delivery) || null,
       drone: kind === "drone" ? id : (kind === "order" && map.scene.open.get(id)?.drone_id) || null,
       charge: kind === "charge" ? id : null,
+      nofly: kind === "nofly" ? id : null,
     });
     this.panel.show();
     map.avoidCards();

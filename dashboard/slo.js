@@ -1,49 +1,62 @@
-// Checks the service level objectives: targets, error budgets and burn rates as in docs/slo.md, for the last hour as
-// this page knows it.
+// Judges the objectives of GET /slo by the rules of `dronedispatch slo` (docs/slo.md), for the orders that this page knows.
 
-/** The page's only copy of the targets. They equal those of `dronedispatch slo`. */
-export const TARGETS = {
-  assign: { until: "assigned", maxSec: 40, share: 0.95 },
-  deliver: { until: "delivered", maxSec: 180, share: 0.95 },
-  api: { maxMs: 300, share: 0.95 },
-};
-const LONG_SEC = 3600;
-const SHORT_SEC = 300;
-const BURN_LIMIT = 2;
-const RISK_BUDGET = 0.25;
-const EVENTS_MIN = 20;
+const MILLION = 1_000_000;
 const ANSWERS_MAX = 7200; // of GET /stats, two a second
 const NOT_OURS = new Set(["out_of_area", "out_of_range", "no_fly_zone"]);
+/** For each `until`: the page's name for it, its figures in GET /stats, and the times of an order that show that it was reached. */
+const STATES = {
+  assigned: { kind: "assign", figures: "assign", times: ["assigned", "pickedUp", "delivered"] },
+  picked_up: { kind: "pickUp", figures: "pick_up", times: ["pickedUp", "delivered"] },
+  delivered: { kind: "deliver", figures: "deliver", times: ["delivered"] },
+};
+
+function coversStats({ of, max_ms: maxMs, method = "GET", path = "*" }) {
+  const matches = path.endsWith("*") ? "/stats".startsWith(path.replace(/\*+$/, "")) : path === "/stats";
+  return of === "requests" && maxMs && method === "GET" && matches;
+}
+
+/** What the page can judge: all objectives about orders, and the first time limit that covers its own requests. */
+export function targetsOf({ objectives }) {
+  const own = objectives.find(coversStats);
+  return [...objectives.filter(({ of }) => of === "orders"), ...(own ? [own] : [])].map((objective) => ({
+    ...(STATES[objective.until] ?? { kind: "api" }),
+    name: objective.name,
+    maxSec: objective.max_ms / 1000,
+    percent: objective.target_percent,
+  }));
+}
 
 /**
  * When it was clear whether the order met the target (Unix seconds), and the result; null while it is open, or when it does not count.
  * @param {import("/dashboard/history.js").Fact} fact
  */
-export function judge(fact, { until, maxSec }, now) {
+export function judge(fact, { times, maxSec }, now) {
   const due = fact.at + maxSec;
-  const reached = fact[until];
-  if (reached <= due) return { at: reached, good: true };
+  const reached = times.map((time) => fact[time]).find(Number.isFinite);
+  if (reached !== undefined) return { at: reached, good: reached <= due };
   if (NOT_OURS.has(fact.reason)) return null;
   if (fact.status === "cancelled" && fact.ended <= due) return null;
   if (fact.status === "failed" && fact.ended <= due) return { at: fact.ended, good: false };
   return now > due ? { at: due, good: false } : null;
 }
 
-/** Budget, burn rate and result of the judged orders or answers. @param {{at: number, good: boolean}[]} judged */
-export function budget(judged, share, now) {
+/** Budget, burn rate and result of the judged orders or answers. @param {{at: number, good: boolean}[]} judged @param {any} spec GET /slo */
+export function budget(judged, { percent }, spec, now) {
+  // Whole numbers, so that the verdict changes at the same event as on the command line.
+  const allowed = Math.max(1, Math.round((100 - percent) * 10_000));
   const window = (sec) => {
-    const inside = judged.filter(({ at }) => at > now - sec && at <= now);
+    const inside = judged.filter(({ at }) => at > now - sec);
     const bad = inside.filter(({ good }) => !good).length;
-    return { events: inside.length, burn: inside.length ? bad / inside.length / (1 - share) : 0 };
+    return { events: inside.length, bad, burn: inside.length ? (bad * MILLION) / (inside.length * allowed) : 0 };
   };
-  const long = window(LONG_SEC);
-  const short = window(SHORT_SEC);
+  const long = window(spec.long_sec);
+  const short = window(spec.short_sec);
   const left = 1 - long.burn;
   let verdict = "kept";
-  if (long.events < EVENTS_MIN) verdict = "unknown";
+  if (long.events < spec.min_events) verdict = "unknown";
   else if (left < 0) verdict = "broken";
-  else if (left < RISK_BUDGET || (long.burn > BURN_LIMIT && short.burn > BURN_LIMIT)) verdict = "risk";
-  return { events: long.events, left, long: long.burn, short: short.burn, verdict };
+  else if (left * 100 < spec.risk_budget_percent || Math.min(long.burn, short.burn) >= spec.burn_limit) verdict = "risk";
+  return { events: long.events, good: long.events - long.bad, left, long: long.burn, short: short.burn, verdict };
 }
 
 /** Measures this page's own requests: the API's speed as a client sees it. */
@@ -58,7 +71,7 @@ export class Answers {
     if (this.all.length > ANSWERS_MAX) this.all.shift();
   }
 
-  judged() {
-    return this.all.map(({ at, ms }) => ({ at, good: ms <= TARGETS.api.maxMs }));
+  judged({ maxSec }) {
+    return this.all.map(({ at, ms }) => ({ at, good: ms / 1000 <= maxSec }));
   }
 }

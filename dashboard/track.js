@@ -1,12 +1,14 @@
 // `/track/ID`: one order, for its customer. It asks only for this order and its drone, not for the stream with everybody's orders.
 
 import { CardBody, orderFacts, orderSteps } from "/dashboard/card.js";
+import { currentCity } from "/dashboard/city-feed.js";
 import { byId, setText } from "/dashboard/dom.js";
 import { clock, expected } from "/dashboard/format.js";
 import { addWords, onLanguage, t, translate } from "/dashboard/i18n.js";
 import { LiveMap } from "/dashboard/map.js";
-import { cached, orderPath, request, serverTime } from "/dashboard/request.js";
+import { orderPath, request, serverTime } from "/dashboard/request.js";
 import { OPEN, Store } from "/dashboard/store.js";
+import { setTabTitle } from "/dashboard/tab-title.js";
 
 addWords({
   "track.loading": ["Looking for your order …", "Cerco il tuo ordine …"],
@@ -45,14 +47,14 @@ async function look() {
 function show() {
   const headline = t(`track.${order ? (order.leg ?? order.status) : order === null ? "unknown" : "loading"}`);
   setText(byId("headline"), headline);
-  document.title = headline;
+  setTabTitle(headline);
   setText(byId("trouble"), isSilent ? t("track.silent") : "");
   byId("map-box").hidden = !order;
   if (!order) return;
   const { delivery_eta: eta, delivered_at: arrived, ...rest } = order;
   setText(byId("expected"), arrived ? t("track.arrived", { time: clock(arrived) }) : eta ? t("track.expected", { time: expected(eta, store.now()) }) : "");
   card.fill([{ steps: orderSteps(order) }, { facts: [...orderFacts(rest, store.now()), [t("order"), order.id]] }]);
-  map.setZones(cached("/zones"));
+  map.setCity(currentCity());
   const drone = order.leg ? order.drone_id : null;
   if (drone !== map.selected.drone) isInView = false;
   map.select({ first: "order", order: order.id, drone, charge: null });

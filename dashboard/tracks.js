@@ -158,9 +158,9 @@ export class Tracks {
     this.east[slot] = east;
   }
 
-  /** Radians from north; NaN before the first step. A degree of longitude is shorter in Rome: cos 41.9°. */
+  /** Radians from north; NaN before the first step. */
   heading(slot) {
-    return Math.atan2(this.east[slot] * 0.744, this.north[slot]);
+    return Math.atan2(this.east[slot] * Math.cos((this.lat[slot] * Math.PI) / 180), this.north[slot]);
   }
 
   trail(slot, lat, lon, now) {

@@ -2,6 +2,7 @@
 
 import { addWords, onLanguage, t } from "/dashboard/i18n.js";
 import { el } from "/dashboard/dom.js";
+import { setTabTitle } from "/dashboard/tab-title.js";
 
 addWords({
   "trouble.gateway": ["No gateway answers. What you see here is old.", "Nessun gateway risponde. Ciò che vedi qui è vecchio."],
@@ -19,7 +20,6 @@ export class Trouble {
   /** @param {HTMLElement} banner */
   constructor(banner) {
     this.banner = banner;
-    this.title = document.title;
     /** @type {Record<string, (() => string) | null>} the words of each present cause, in the current language */
     this.present = {};
     onLanguage(() => this.show());
@@ -49,6 +49,6 @@ export class Trouble {
     // Written only when it differs, because screen readers read it again each time.
     if (this.banner.textContent === words.join("")) return;
     this.banner.replaceChildren(...shown.map((cause, place) => el("a", { href: CAUSES[cause] }, words[place])));
-    document.title = words.length ? `⚠ ${words[0]}` : this.title;
+    setTabTitle(words.length ? `⚠ ${words[0]}` : null);
   }
 }

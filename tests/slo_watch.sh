@@ -13,6 +13,7 @@
 #   --max-p95-ms N          threshold of the 95th percentile [300]
 #   --max-p99-ms N          threshold of the 99th percentile [1000]
 #   --min-requests N        fewer requests prove nothing [1]
+#   --url URL               take the thresholds from GET /slo of this lb
 #   --json                  an object per interval, and one of the whole run
 #
 # All of this is `dronedispatch slo-watch`; here it is only found. In this order: DRONEDISPATCH (a path), the newest one

@@ -86,8 +86,9 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let inbox = Arc::new(Inbox::default());
     let topics = Topics::new(&config);
     let (outbox, messages) = mpsc::channel(OUTBOX_MAX);
+    let address = listener.local_addr()?;
     tasks.spawn("presence", Duration::MAX, |beat, shutdown| {
-        presence::announce(kv.clone(), beat, shutdown)
+        presence::announce(kv.clone(), address, beat, shutdown)
     });
     let engine = Engine::new(Parts {
         store: Arc::new(kv),

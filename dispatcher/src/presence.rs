@@ -1,37 +1,71 @@
-//! Shows the gateways that a dispatcher is at work, by a key that expires.
+//! Shows the gateways that a dispatcher is at work, by a key that expires, and which one it is.
 //!
 //! A subscription at the broker would not show it: a paused dispatcher stays subscribed, and one without a broker still dispatches.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use domain::keys::DISPATCHER_ALIVE;
-use kv_client::{Kv, PutOptions};
+use domain::keys::{DISPATCHER_ALIVE, DISPATCHER_PREFIX};
+use domain::presence::{DispatcherPresence, PRESENCE_KEPT_SEC};
+use kv_client::{Kv, KvError, PutOptions};
 use service::{Heartbeat, Shutdown};
+use tokio::time::timeout;
+
+use crate::clock::{Clock, SystemClock};
 
 /// Time between two renewals of the key.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 /// The key outlives one lost renewal, and the page still learns of an outage within five seconds.
 const TTL: Duration = Duration::from_secs(3);
+/// Longest delay of a shutdown for the last write.
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Renews the key until `shutdown`. All dispatchers write the same one.
-pub(crate) async fn announce(kv: Kv, beat: Heartbeat, shutdown: Shutdown) {
-    let options = PutOptions {
-        ttl: Some(TTL),
-        fence: None,
+/// Until `shutdown`, renews the key that all dispatchers share, and the record of the one that listens on `address`.
+pub(crate) async fn announce(kv: Kv, address: SocketAddr, beat: Heartbeat, shutdown: Shutdown) {
+    let mut record = DispatcherPresence {
+        host: hostname::get().unwrap_or_default().to_string_lossy().into_owned(),
+        address: address.to_string(),
+        started_at: SystemClock.now_unix_sec(),
+        seen_at: SystemClock.now_unix_sec(),
+        stopped: false,
     };
-    // Dispatching works without the key, so this check is healthy from the start.
+    // Dispatching works without the keys, so this check is healthy from the start.
     beat.ok();
     loop {
+        let renew = async {
+            tokio::try_join!(
+                kv.put_with(DISPATCHER_ALIVE, &true, expiring(TTL)),
+                store(&kv, &mut record)
+            )
+        };
         tokio::select! {
-            () = shutdown.stopped() => return,
-            renewed = tokio::time::timeout(TTL, kv.put_with(DISPATCHER_ALIVE, &true, options)) => match renewed {
+            () = shutdown.stopped() => break,
+            renewed = timeout(TTL, renew) => match renewed {
                 Ok(Ok(_)) => beat.ok(),
                 Ok(Err(error)) => beat.failed(error),
                 Err(late) => beat.failed(late),
             },
         }
         if !shutdown.sleep(RENEW_EVERY).await {
-            return;
+            break;
         }
+    }
+    record.stopped = true;
+    // If this fails, the dispatcher is listed as silent instead.
+    let _ = timeout(LAST_WRITE_TIMEOUT, store(&kv, &mut record)).await;
+}
+
+/// A restart at the same place replaces the record.
+async fn store(kv: &Kv, record: &mut DispatcherPresence) -> Result<(), KvError> {
+    record.seen_at = SystemClock.now_unix_sec();
+    let key = format!("{DISPATCHER_PREFIX}{}:{}", record.host, record.address);
+    let options = expiring(Duration::from_secs(PRESENCE_KEPT_SEC));
+    kv.put_with(&key, record, options).await.map(drop)
+}
+
+fn expiring(ttl: Duration) -> PutOptions {
+    PutOptions {
+        ttl: Some(ttl),
+        fence: None,
     }
 }

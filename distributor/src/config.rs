@@ -71,6 +71,10 @@ pub struct Config {
     #[arg(long, env = "SLO_FILE", value_name = "FILE")]
     pub slo_file: Option<PathBuf>,
 
+    /// Seconds of flight per second of clock, as the gateway has it; the built-in objectives of orders follow it
+    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR")]
+    pub time_scale: f64,
+
     /// Internal networks that all receivers may be in, customers' too, also without TLS, such as 10.1.0.0/16; separated by commas
     #[arg(long, env = "ALLOW_NETS", value_delimiter = ',', value_name = "NETWORKS")]
     pub allow_nets: Vec<IpNet>,

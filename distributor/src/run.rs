@@ -67,7 +67,11 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     };
     let interest = Arc::new(Interest::new(db.clone(), runtime.clock.clone()));
     interest.refresh().await?;
-    let reports = Generator::new(kv.clone(), db.clone(), objectives(config.slo_file.as_deref())?);
+    let reports = Generator::new(
+        kv.clone(),
+        db.clone(),
+        objectives(config.slo_file.as_deref(), config.time_scale)?,
+    );
 
     let worker = Worker {
         storage: storage.clone(),
@@ -125,8 +129,6 @@ fn channels(config: &Config, shutdown: &Shutdown) -> anyhow::Result<Channels> {
 }
 
 /// The objectives for orders.
-fn objectives(file: Option<&Path>) -> anyhow::Result<Spec> {
-    let Some(file) = file else { return Ok(Spec::default()) };
-    let read = || anyhow::Ok(Spec::parse(&std::fs::read_to_string(file)?)?);
-    read().with_context(|| format!("SLO_FILE {file:?}"))
+fn objectives(file: Option<&Path>, time_scale: f64) -> anyhow::Result<Spec> {
+    Spec::load(file, time_scale).with_context(|| format!("SLO_FILE {:?}", file.unwrap_or(Path::new(""))))
 }

@@ -7,6 +7,7 @@ use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::counter::Counter;
 
 use crate::clock::Clock;
+use crate::cluster::Dispatchers;
 use crate::feed::Feed;
 use crate::hints::HintSender;
 use crate::idempotency::OpenEntries;
@@ -22,6 +23,9 @@ use crate::zones::Zones;
 pub(crate) struct App {
     pub(crate) kv: Kv,
     pub(crate) quorum: Quorum,
+    pub(crate) dispatchers: Dispatchers,
+    /// The service level objectives in force.
+    pub(crate) slo: Arc<slo::Spec>,
     pub(crate) open_entries: OpenEntries,
     pub(crate) clock: Clock,
     pub(crate) zones: Arc<Zones>,

@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 
 use clap::Parser;
 use clap::builder::NonEmptyStringValueParser;
@@ -12,6 +13,7 @@ use service::door::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, positive};
 use service::traces::TraceArgs;
+use slo::Spec;
 
 use crate::clock::system_clock;
 use crate::history::{Archive, HistoryArgs};
@@ -86,9 +88,13 @@ pub struct Config {
     #[arg(long, env = "SPEED_BASE_KMH", default_value = "120", value_parser = positive, value_name = "KMH")]
     pub speed_base_kmh: f64,
 
-    /// Seconds of flight per second of clock, as drone-sim has it; for the same
+    /// Seconds of flight per second of clock, as drone-sim has it; for the same, and the built-in objectives of orders follow it
     #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR")]
     pub time_scale: f64,
+
+    /// File with the objectives that GET /slo returns and the dashboard shows, as for `dronedispatch slo`
+    #[arg(long, env = "SLO_FILE", value_name = "FILE")]
+    pub slo_file: Option<PathBuf>,
 
     /// lb's address, http://host:port, for its figures in GET /cluster; none are shown when it is empty
     #[arg(long, env = "LB_STATUS_URL", value_name = "URL")]
@@ -178,6 +184,15 @@ impl Config {
         })
     }
 
+    /// The service level objectives in force.
+    pub(crate) fn slo(&self) -> Result<Spec, SettingError> {
+        Spec::load(self.slo_file.as_deref(), self.time_scale).map_err(|error| {
+            let file = self.slo_file.clone().unwrap_or_default();
+            let takes = "a file such as `dronedispatch slo --print-slo` prints";
+            SettingError::refused("SLO_FILE (--slo-file)", &file.to_string_lossy(), &error, takes)
+        })
+    }
+
     /// Where the page gets tiles from.
     pub(crate) fn tiles(&self) -> Result<Option<Tiles>, SettingError> {
         let url = self.tile_url.as_deref().unwrap_or_default();
@@ -212,6 +227,7 @@ impl Program for Config {
         ] {
             check_optional_url(setting, url.as_deref().unwrap_or_default())?;
         }
+        self.slo()?;
         self.tiles()?;
         Archive::new(&self.history, system_clock())?;
         self.zones()?;

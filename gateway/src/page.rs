@@ -53,6 +53,8 @@ const FILES: &[(&str, &str)] = files! {
     "panel.js" "past.js" "playback.js" "plot.js" "print.css" "promises.js" "recording.js" "request.js" "rome.js"
     "selection.js" "session.js" "slo.js" "sprites.js" "store.js" "stream.js" "style.css" "swarm-gl.js" "swarm-pixels.js" "swarm.js"
     "table.js" "tables.js" "tiles.js" "track.html" "track.js" "tracks.js" "trouble.js" "turns.js" "webhooks.js" "workflows.js"
+    "city-cards.js" "city-feed.js" "city.js" "cluster-dispatchers.js" "light.js" "map-labels.js" "map-no-fly.js" "shape.js"
+    "tab-title.js" "validity.js" "ways.js"
 };
 
 fn media_type(name: &str) -> &'static str {
@@ -117,6 +119,7 @@ pub(crate) struct Pages {
     pub(crate) dashboard: Page,
     /// For the customer of one order.
     pub(crate) tracking: Page,
+    pub(crate) needs_login: bool,
 }
 
 impl Pages {
@@ -144,6 +147,7 @@ impl Pages {
         Ok(Self {
             dashboard: page("index.html"),
             tracking: page("track.html"),
+            needs_login,
         })
     }
 }

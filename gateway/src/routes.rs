@@ -26,6 +26,7 @@ use service::http::{ApiError, FixedBody, Json, Path, Query, Routes, Warnings, bo
 use tokio::time::timeout;
 
 use crate::app::App;
+use crate::cluster::{self, DispatcherList};
 use crate::feed::{EventsQuery, LatencySummary};
 use crate::listing::{Deliveries, Drones, ListQuery, ZonedDrone};
 use crate::order_body::parse_order;
@@ -87,6 +88,11 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
     let versioned = async |Path((version, file)): Path<(String, String)>, headers: HeaderMap| {
         page::versioned(&version, &file, &headers)
     };
+    let reference = Arc::new(openapi::Reference::new(pages.needs_login));
+    let docs =
+        move |State(app): Shared, headers: HeaderMap| async move { reference.answer(&app.zones.known(), &headers) };
+    let dispatchers = get("/cluster/dispatchers", Right::View, list_dispatchers)
+        .doc("listDispatchers", "List the dispatchers, and when each was last seen");
     let track = get("/track/{id}", Right::Public, serve(pages.tracking))
         .doc("trackDelivery", "Show a delivery to its customer")
         .description("The page itself reports an unknown `id`.")
@@ -99,7 +105,7 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
     let service = [
         route::health("/health"),
         route::document("/openapi.json", openapi::DOCUMENT),
-        get("/docs", Right::Public, openapi::docs)
+        get("/docs", Right::Public, docs)
             .doc("getDocs", "Show the reference of all four APIs")
             .content(200, "text/html", "A page"),
     ];
@@ -113,6 +119,7 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
         .group("deliveries", delivery_routes().into_iter().chain([track]))
         .group("fleet", fleet_routes())
         .group("watching", watching_routes())
+        .group(cluster::TAG.0, [dispatchers])
         .group(SERVICE_TAG, service)
 }
 
@@ -166,8 +173,11 @@ fn fleet_routes() -> [Route<Arc<App>>; 3] {
     ]
 }
 
-fn watching_routes() -> [Route<Arc<App>>; 3] {
+fn watching_routes() -> [Route<Arc<App>>; 4] {
     [
+        get("/slo", Right::View, show_slo)
+            .doc("getSlo", "Get the service level objectives in force")
+            .description("Those of `SLO_FILE`, or the built-in ones at the gateway's `TIME_SCALE`. The response is a valid SLO file."),
         get("/stats", Right::View, show_stats).doc("getStats", "Get counts, latencies and recent events"),
         get("/events", Right::ReadOwn, events)
             .doc("getEvents", "Stream changes of drones, deliveries and the cluster")
@@ -324,6 +334,14 @@ async fn show_stats(State(app): Shared) -> Result<Json<Stats>, ApiError> {
         fleet: drones.by_status.clone(),
         recent_events: app.recent.newest(RECENT_SHOWN),
     }))
+}
+
+async fn show_slo(State(app): Shared) -> Result<Record<Arc<slo::Spec>>, ApiError> {
+    Ok(record(Arc::clone(&app.slo)))
+}
+
+async fn list_dispatchers(State(app): Shared) -> Result<Json<Arc<DispatcherList>>, ApiError> {
+    app.dispatchers.list().await.map(Json)
 }
 
 async fn events(

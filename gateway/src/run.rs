@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 
 use crate::app::{App, OrderCounters};
 use crate::clock::system_clock;
-use crate::cluster::{self, ClusterView};
+use crate::cluster::{self, ClusterView, Dispatchers};
 use crate::config::Config;
 use crate::feed::{self, Feed, FrameTimes};
 use crate::hints::{self, HintSender};
@@ -104,6 +104,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         access.is_closed(),
     )?;
     let cluster_clock = Arc::clone(&clock);
+    let slo = Arc::new(config.slo()?);
     let (hint_sender, hint_queue) = HintSender::new(&metrics);
     let zones = Arc::new(Zones::new(kv.clone(), config.zones()?));
     let archive = Archive::new(&config.history, Arc::clone(&clock))?.map(Arc::new);
@@ -125,6 +126,8 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         clock: Arc::clone(&clock),
         kv: kv.clone(),
         quorum: Quorum::new(),
+        dispatchers: Dispatchers::new(kv.clone(), Arc::clone(&clock)),
+        slo,
         open_entries: OpenEntries::new(clock()),
     });
     access.start(&tasks);

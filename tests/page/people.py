@@ -11,6 +11,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page
 
 from checks import LOGS, Checks, wait_for
+from cities import country
 from played import LIVE_SEC, opened, painted
 from replay import Gateway, World
 
@@ -169,6 +170,16 @@ def look_at_frames(checks: Checks, browser: Browser) -> None:
             checks.check(f"1,000 drones: script and paint under {FRAME_MAX_MS} ms a frame at p95", p95(rendering) < FRAME_MAX_MS, p95(rendering))
         checks.check(f"{drones:,} drones: everything under {WHOLE_FRAME_MAX_MS} ms a frame at p95", p95(whole) < WHOLE_FRAME_MAX_MS, p95(whole))
         context.close()
+    context = browser.new_context(viewport={"width": 1440, "height": 900}, locale="en-GB")
+    world = World(drones=0, waiting=0)
+    world.zones = country()
+    page = opened(context, Gateway(0, world, is_still=True))
+    page.evaluate("""() => { let step = 0; const move = () => { requestAnimationFrame(move);
+        document.getElementById("map").dispatchEvent(new WheelEvent("wheel", { deltaY: step++ % 200 < 100 ? -10 : 10, clientX: 400, clientY: 400 })); }; move(); }""")
+    whole = busy_ms_per_frame(traced(page))
+    print(f"# zooming over 1,000 zones: p50 {statistics.median(whole or [0]):.1f} ms, p95 {p95(whole):.1f} ms, most {max(whole or [0]):.1f} ms ({len(whole)} frames)", flush=True)
+    checks.check(f"1,000 zones: everything under {WHOLE_FRAME_MAX_MS} ms a frame at p95", p95(whole) < WHOLE_FRAME_MAX_MS, p95(whole))
+    context.close()
 
 
 def traced(page: Page) -> list[dict]:

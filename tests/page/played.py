@@ -227,7 +227,7 @@ def look_at_promises(checks: Checks, browser: Browser) -> None:
                  delivered.text_content())
     gap = page.get_by_test_id("slo-gap")
     shown = gap.locator(".slo-value").inner_text(), gap.locator(".also").inner_text()
-    checks.check("how far that is from the best possible is shown", shown == ("+35 %", "mean 54 s · bound 40 s · 200 deliveries"), shown)
+    checks.check("how far that is from the best possible is shown", shown == ("+35 %", "54 s on average\n40 s at best"), shown)
     gap.locator(".ask").press("Enter")
     help_text = gap.locator(".slo-help")
     checks.check("and explained, by the keyboard alone", help_text.is_visible() and "lower bound" in help_text.inner_text(), help_text.text_content())

@@ -31,6 +31,11 @@ RECORDED_DRONES_MAX = 100  # a larger fleet has no playback here
 STEP_KM = 0.06  # per tick
 KM_PER_DEGREE = 111.195
 
+SLO = {"long_sec": 3600, "short_sec": 300, "burn_limit": 2, "risk_budget_percent": 25, "min_events": 20, "objectives": [
+    {"name": "within 300 ms", "of": "requests", "max_ms": 300, "target_percent": 95},
+    {"name": "assigned in 40 s", "of": "orders", "until": "assigned", "max_ms": 40_000, "target_percent": 95},
+    {"name": "delivered in 180 s", "of": "orders", "until": "delivered", "max_ms": 180_000, "target_percent": 95}]}
+
 
 def zones() -> dict:
     """The answer of `GET /zones` for two by two zones over Rome."""
@@ -266,6 +271,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         elif path.path in ("/stats", "/zones"):
             with self.server.lock:
                 self._json(self.server.world.stats() if path.path == "/stats" else self.server.world.zones)
+        elif path.path == "/slo":
+            self._json(SLO)
         elif path.path == "/playback":
             at = int(float(urllib.parse.parse_qs(path.query)["at"][0]))
             with self.server.lock:

@@ -25,7 +25,7 @@ TABLES = {
         (r"GET /(deliveries|events)", f"customer {STAFF}"),
         (r"POST /deliveries", "customer"),
         (r"DELETE /deliveries/x", "customer operator"),
-        (r"GET /(drones|stats|playback|cluster.*|chaos)", STAFF),
+        (r"GET /(drones|stats|slo|playback|cluster.*|chaos)", STAFF),
         (r"POST /chaos/x/x", "operator"),
     ],
     "kvfront": [

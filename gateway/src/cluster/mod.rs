@@ -1,11 +1,12 @@
-//! What the dashboard shows of the cluster: kvfront's view of the KV, lb's gateways, RabbitMQ's queues, and
-//! the journey of a key. The gateway fetches it, so that the page needs only its own origin.
+//! What the dashboard shows of the cluster: kvfront's view of the KV, lb's gateways, RabbitMQ's queues, the
+//! dispatchers, and the journey of a key. The gateway fetches it, so that the page needs only its own origin.
 //!
 //! Promises: each source is asked at most once per [`STATUS_INTERVAL`], however many viewers there are, with
 //! a time limit and a bounded answer. When a source does not answer, its error takes its place and the others
 //! are not affected.
 
 mod chaos;
+mod dispatchers;
 mod fetch;
 mod lb;
 mod rabbit;
@@ -36,6 +37,7 @@ use crate::coalesce::Coalesced;
 use crate::config::Config;
 
 pub use chaos::{ChaosService, ChaosServices, ChaosTask, TaskState};
+pub(crate) use dispatchers::{DispatcherList, Dispatchers};
 
 /// Least time between two reads of the cluster's state. Requests in between get the last result.
 const STATUS_INTERVAL: Duration = Duration::from_millis(400);

@@ -3,11 +3,12 @@
 //! The document is `docs/openapi.json`. A test derives it from the routes and their types and compares the two.
 //! `UPDATE_GOLDEN=1 cargo test -p gateway openapi` regenerates the file.
 
+mod example;
 mod html;
 mod page;
 mod schema;
 
-pub(crate) use page::{DOCUMENT, docs};
+pub(crate) use page::{DOCUMENT, Reference};
 
 #[cfg(test)]
 mod tests {
@@ -34,7 +35,7 @@ mod tests {
         let about = About {
             title: "DroneDispatch",
             version: env!("CARGO_PKG_VERSION"),
-            summary: "Order drone deliveries across Rome, and track them.",
+            summary: "Order drone deliveries, and track them.",
             description: "Bodies are JSON. Unknown fields are ignored and named in the header `X-Warning`. Times are Unix \
                 seconds, and fields that end in `_sec` are durations in seconds. An order that got 201 is stored. With an \
                 `Idempotency-Key` it is safe to retry. The load balancer responds to `/ready` and `/metrics` itself.",

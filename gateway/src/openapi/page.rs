@@ -1,12 +1,14 @@
 //! `GET /docs`: the four OpenAPI documents as one page. It is plain HTML, and needs no script and no other server.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use axum::response::Response;
+use domain::zones::ZonesConfig;
 use http::{HeaderMap, HeaderValue};
 use serde_json::Value;
 use service::http::openapi::fields;
 
+use super::example::Places;
 use super::html::{code, items, markdown, row, table, text};
 use super::schema::{kind, notes, referenced, rows};
 use crate::page::{Page, escaped};
@@ -18,7 +20,7 @@ pub(crate) const DOCUMENT: &str = include_str!("../../../docs/openapi.json");
 const POLICY: &str =
     "default-src 'none'; style-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-static PAGE: LazyLock<Page> = LazyLock::new(|| Page::new(page(&apis()), HeaderValue::from_static(POLICY)));
+static HTML: LazyLock<String> = LazyLock::new(|| page(&apis()));
 
 /// One of the APIs on the page.
 struct Api {
@@ -63,9 +65,26 @@ fn apis() -> [Api; 4] {
     ]
 }
 
-/// `GET /docs`.
-pub(crate) async fn docs(headers: HeaderMap) -> Response {
-    PAGE.answer(&headers)
+/// The page, with example places in the present city.
+pub(crate) struct Reference {
+    is_closed: bool,
+    last: Mutex<Option<(Places, Page)>>,
+}
+
+impl Reference {
+    pub(crate) fn new(is_closed: bool) -> Self {
+        let last = Mutex::new(None);
+        Self { is_closed, last }
+    }
+
+    /// `GET /docs`.
+    pub(crate) fn answer(&self, city: &ZonesConfig, request: &HeaderMap) -> Response {
+        let places = Places::of(city, self.is_closed);
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        last.take_if(|(shown, _)| *shown != places);
+        let render = || (places, Page::new(places.fill(&HTML), HeaderValue::from_static(POLICY)));
+        last.get_or_insert_with(render).1.answer(request)
+    }
 }
 
 fn page(apis: &[Api]) -> String {

@@ -20,6 +20,9 @@ pub const DISPATCHER_ALIVE: &str = "dispatcher_alive";
 /// Key that exists while the whole fleet is out of service ([`crate::control::OutOfService`]).
 pub const FLEET_OUT_OF_SERVICE: &str = "fleet_out_of_service";
 
+/// Prefix of the record of each dispatcher ([`crate::presence::DispatcherPresence`]). Its host and address follow.
+pub const DISPATCHER_PREFIX: &str = "dispatcher:";
+
 /// Key of the counts of the orders that were removed from the KV ([`crate::removed::Removed`]).
 pub const REMOVED_DELIVERIES: &str = "stats:deliveries:removed";
 

@@ -21,6 +21,7 @@ pub mod keys;
 pub mod no_fly;
 pub mod order;
 pub mod parcel;
+pub mod presence;
 pub mod priority;
 pub mod removed;
 pub mod telemetry;

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use service::secrets::hide_passwords;
-use slo::Order;
+use slo::{Order, Spec};
 
 /// How long one answer may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,6 +80,15 @@ impl Gateway {
     /// If there is no valid answer in time.
     pub async fn stats(&self) -> anyhow::Result<Value> {
         self.get("/stats").await
+    }
+
+    /// `GET /slo`: the objectives in force.
+    ///
+    /// # Errors
+    /// If there is no valid response in time.
+    pub async fn objectives(&self) -> anyhow::Result<Spec> {
+        let text = self.text("/slo").await?;
+        Spec::parse(&text).with_context(|| format!("the response to GET {}/slo cannot be read", self.shown))
     }
 
     /// The orders placed after a certain time, and all open ones on the first [`PAGES_MAX`] pages. `since` gets the

@@ -8,9 +8,12 @@ use anyhow::Context as _;
 use clap::Args as ClapArgs;
 use serde::Serialize;
 use service::Shutdown;
+use service::auth::ClientArgs;
 use slo::intervals::{Intervals, PathFilter, Row, Thresholds};
+use slo::spec::Of;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
+use crate::gateway::Gateway;
 use crate::pieces::{Pieces, Source, open};
 use crate::{ended, run, screen};
 
@@ -25,7 +28,7 @@ const TIME_MAX_SEC: f64 = 315_360_000.0;
 
 /// Print requests, errors and latency percentiles of lb's access log, per interval and for the whole run
 ///
-/// It sends no request itself. Understands each format of the log; event streams are left out, whose length is no latency. Refusals by the rate
+/// It sends no request itself, except one with --url. Understands each format of the log; event streams are left out, whose length is no latency. Refusals by the rate
 /// limit (429) are counted on their own, not as errors.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
@@ -65,6 +68,14 @@ pub struct Args {
     #[arg(long, default_value = "1", value_parser = number, value_name = "N")]
     pub min_requests: f64,
 
+    /// Take the thresholds from the objectives of this lb or gateway, http://host:port
+    #[arg(long, value_name = "URL", conflicts_with_all = ["max_error_percent", "max_p95_ms", "max_p99_ms"])]
+    pub url: Option<String>,
+
+    /// The key and certificate for a closed installation.
+    #[command(flatten)]
+    pub client: ClientArgs,
+
     /// Print JSON: a line per interval, then one of the whole run
     #[arg(long)]
     pub json: bool,
@@ -88,6 +99,7 @@ pub fn main(args: &Args) -> ExitCode {
 }
 
 async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
+    let thresholds = args.thresholds().await?;
     let is_input = args.input.is_some();
     let source = if is_input {
         Source::Input
@@ -109,7 +121,7 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     if let Some(reason) = intervals.unreadable() {
         screen::complain(&format!("slo-watch: {reason}"));
     }
-    let missed = args.assert.then(|| intervals.misses(&args.thresholds()));
+    let missed = args.assert.then(|| intervals.misses(&thresholds));
     let code = if missed.as_ref().is_some_and(|missed| !missed.is_empty()) {
         MISSED
     } else {
@@ -174,13 +186,28 @@ async fn count(
 }
 
 impl Args {
-    fn thresholds(&self) -> Thresholds {
-        Thresholds {
+    async fn thresholds(&self) -> anyhow::Result<Thresholds> {
+        let mut thresholds = Thresholds {
             max_error_percent: self.max_error_percent,
             max_p95_ms: self.max_p95_ms,
             max_p99_ms: self.max_p99_ms,
             min_requests: self.min_requests,
+        };
+        let Some(url) = &self.url else { return Ok(thresholds) };
+        let gateway = Gateway::with_credentials(url, &self.client.credentials()?)?;
+        let objectives = gateway.objectives().await?.objectives;
+        // Only what the installation promises is asserted.
+        thresholds.max_error_percent = 100.0;
+        (thresholds.max_p95_ms, thresholds.max_p99_ms) = (f64::INFINITY, f64::INFINITY);
+        for objective in objectives.iter().filter(|objective| objective.of == Of::Requests) {
+            if !thresholds.adopt(objective) {
+                let name = &objective.name;
+                screen::complain(&format!(
+                    "slo-watch: no threshold fits {name:?}; `dronedispatch slo` checks it"
+                ));
+            }
         }
+        Ok(thresholds)
     }
 }
 

@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::histogram::Histogram;
 use crate::line::{Line, Request};
 use crate::log::{Log, Unreadable};
+use crate::spec::{Objective, Of};
 
 /// A filter for requests: it returns true for the paths that count.
 pub type PathFilter = Box<dyn Fn(&[u8]) -> bool>;
@@ -23,6 +24,22 @@ pub struct Thresholds {
     pub max_p99_ms: f64,
     /// The least number of requests for a valid result.
     pub min_requests: f64,
+}
+
+impl Thresholds {
+    /// Takes over an objective about all requests. Returns false if no threshold can express it.
+    pub fn adopt(&mut self, objective: &Objective) -> bool {
+        if objective.of != Of::Requests || objective.method.is_some() || objective.path.is_some() {
+            return false;
+        }
+        match (objective.max_ms, objective.allowed_ppm()) {
+            (None, allowed_ppm) => self.max_error_percent = allowed_ppm as f64 / 10_000.0,
+            (Some(max_ms), 50_000) => self.max_p95_ms = max_ms,
+            (Some(max_ms), 10_000) => self.max_p99_ms = max_ms,
+            _ => return false,
+        }
+        true
+    }
 }
 
 /// The figures of one interval or of the whole run. The text is a row below [`Intervals::header`].

@@ -17,6 +17,7 @@ pub mod histogram;
 pub mod intervals;
 pub mod line;
 pub mod lines;
+mod load;
 pub mod log;
 pub mod orders;
 mod prefix;
@@ -25,6 +26,7 @@ pub mod spec;
 pub mod tracker;
 pub mod window;
 
+pub use load::LoadError;
 pub use orders::Order;
 pub use report::{Report, Verdict};
 pub use spec::{Spec, SpecError};

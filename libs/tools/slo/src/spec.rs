@@ -10,16 +10,22 @@
 //!    {"name": "assigned", "of": "orders", "until": "assigned", "max_ms": 40000, "target_percent": 95}]}
 //! ```
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Most objectives in a file.
 pub const OBJECTIVES_MAX: usize = 64;
 /// Longest of the two windows, seconds: a week.
 pub const WINDOW_MAX_SEC: u64 = 7 * 86_400;
+/// The `TIME_SCALE` at which the built-in objectives allow 40 s for an assignment and 180 s for a delivery.
+pub const DEMO_TIME_SCALE: f64 = 28.0;
+/// Longest time limit of an objective, milliseconds.
+const LIMIT_MAX_MS: f64 = 4e8;
 
 /// The objectives, and the limits for warnings.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(rename = "Slo")]
 pub struct Spec {
     /// The long window of the burn rate, seconds.
     pub long_sec: u64,
@@ -36,7 +42,7 @@ pub struct Spec {
 }
 
 /// One objective.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Objective {
     /// Its name.
@@ -60,8 +66,9 @@ pub struct Objective {
 }
 
 /// What an objective counts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase", try_from = "String")]
+#[schemars(inline, !try_from)]
 pub enum Of {
     /// Lines of lb's access log.
     Requests,
@@ -70,8 +77,9 @@ pub enum Of {
 }
 
 /// The state that an order must reach.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", try_from = "String")]
+#[schemars(inline, !try_from)]
 pub enum Until {
     /// A drone was assigned.
     Assigned,
@@ -122,6 +130,15 @@ pub struct SpecError(String);
 
 impl Default for Spec {
     fn default() -> Self {
+        Self::at_time_scale(DEMO_TIME_SCALE)
+    }
+}
+
+impl Spec {
+    /// The built-in objectives for a fleet that flies `time_scale` times as fast as the clock. Orders get the same flight time
+    /// at any scale, rounded to whole seconds of the clock. The limits of requests do not depend on it.
+    #[must_use]
+    pub fn at_time_scale(time_scale: f64) -> Self {
         let requests = |name: &str, max_ms, target_percent| Objective {
             name: name.to_owned(),
             of: Of::Requests,
@@ -131,10 +148,15 @@ impl Default for Spec {
             max_ms,
             target_percent,
         };
-        let orders = |name: &str, until, max_sec: f64| Objective {
-            of: Of::Orders,
-            until: Some(until),
-            ..requests(name, Some(max_sec * 1_000.0), 95.0)
+        let orders = |state: &str, until, demo_sec: f64| {
+            let max_sec = (demo_sec * DEMO_TIME_SCALE / time_scale)
+                .round()
+                .clamp(1.0, LIMIT_MAX_MS / 1_000.0);
+            Objective {
+                of: Of::Orders,
+                until: Some(until),
+                ..requests(&format!("{state} in {max_sec} s"), Some(max_sec * 1_000.0), 95.0)
+            }
         };
         Self {
             long_sec: 3_600,
@@ -146,14 +168,12 @@ impl Default for Spec {
                 requests("answered", None, 99.0),
                 requests("within 300 ms", Some(300.0), 95.0),
                 requests("within 1 s", Some(1_000.0), 99.0),
-                orders("assigned in 40 s", Until::Assigned, 40.0),
-                orders("delivered in 180 s", Until::Delivered, 180.0),
+                orders("assigned", Until::Assigned, 40.0),
+                orders("delivered", Until::Delivered, 180.0),
             ],
         }
     }
-}
 
-impl Spec {
     /// Parses an SLO file.
     ///
     /// # Errors
@@ -249,7 +269,7 @@ impl Objective {
         )?;
         if let Some(max_ms) = self.max_ms {
             expect(
-                max_ms > 0.0 && max_ms <= 4e8,
+                max_ms > 0.0 && max_ms <= LIMIT_MAX_MS,
                 &field("max_ms"),
                 max_ms,
                 "milliseconds above 0, at most 400000000, are expected",
@@ -355,6 +375,17 @@ mod tests {
     fn the_defaults_are_what_a_file_could_say() {
         let text = serde_json::to_string(&Spec::default()).unwrap();
         assert_eq!(Spec::parse(&text).unwrap(), Spec::default());
+    }
+
+    #[test]
+    fn only_the_limits_of_orders_follow_the_time_scale() {
+        let real = Spec::at_time_scale(1.0);
+        let limits: Vec<_> = real.objectives.iter().map(|objective| objective.max_ms).collect();
+        assert_eq!(limits, [None, Some(300.0), Some(1e3), Some(1_120e3), Some(5_040e3)]);
+        assert_eq!(real.objectives[4].name, "delivered in 5040 s");
+        for extreme in [1e-9, 1e9] {
+            assert_eq!(Spec::at_time_scale(extreme).check(), Ok(()));
+        }
     }
 
     #[test]

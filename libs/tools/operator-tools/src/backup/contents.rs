@@ -17,7 +17,7 @@ const OWN_KEYS: [&str; 4] = [
     keys::DISPATCHER_ALIVE,
     keys::BACKUP_RUNNING,
 ];
-const OWN_PREFIXES: [&str; 2] = [keys::DRONE_PREFIX, keys::CHARGER_PREFIX];
+const OWN_PREFIXES: [&str; 3] = [keys::DRONE_PREFIX, keys::CHARGER_PREFIX, keys::DISPATCHER_PREFIX];
 
 /// A summary of a backup.
 #[derive(Debug, Default)]

@@ -3,9 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::fs::File;
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -22,9 +20,6 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::gateway::Gateway;
 use crate::pieces::{Pieces, Source, open};
 use crate::{COULD_NOT_RUN, ended, run, screen};
-
-/// Largest SLO file, bytes.
-const SPEC_MAX_BYTES: u64 = 1 << 20;
 
 /// Tell whether the promises made to customers are being kept, from lb's access log
 ///
@@ -52,7 +47,7 @@ pub struct Args {
     #[arg(long, value_parser = window, value_name = "TIME")]
     pub window: Option<u64>,
 
-    /// The objectives, a JSON file; without it the built-in ones hold
+    /// The objectives, a JSON file; without it those of the gateway at --url hold, or else the built-in ones
     #[arg(long, value_name = "FILE")]
     pub slo: Option<PathBuf>,
 
@@ -77,15 +72,14 @@ pub fn main(args: &Args) -> ExitCode {
 
 /// Reads, counts and reports. Returns the exit code of the last report.
 async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
-    let spec = args.slo.as_deref().map(read_spec).transpose()?.unwrap_or_default();
+    let connect = |url| Gateway::with_credentials(url, &args.client.credentials()?);
+    let gateway = args.url.as_deref().map(connect).transpose()?;
+    let spec = objectives(args, gateway.as_ref()).await?;
     if args.print_slo {
         screen::print(&format!("{}\n", serde_json::to_string_pretty(&spec)?))?;
         return Ok(0);
     }
-    let gateway = match &args.url {
-        Some(url) if asks_for_orders(&spec) => Some(Gateway::with_credentials(url, &args.client.credentials()?)?),
-        _ => None,
-    };
+    let gateway = gateway.filter(|_| asks_for_orders(&spec));
     let pieces = open(&Source::of(args.file.as_deref()), args.follow)?;
     let tracker = Tracker::new(spec, args.window);
     let watcher = Watcher {
@@ -214,14 +208,19 @@ impl Watcher<'_> {
     }
 }
 
-fn read_spec(path: &Path) -> anyhow::Result<Spec> {
-    let read = || -> anyhow::Result<Spec> {
-        let mut bytes = Vec::new();
-        File::open(path)?.take(SPEC_MAX_BYTES + 1).read_to_end(&mut bytes)?;
-        let text = text::decode(&bytes, usize::try_from(SPEC_MAX_BYTES)?)?;
-        Ok(Spec::parse(&text)?)
+/// The objectives of `--slo`, or else those that the gateway shows on its dashboard.
+async fn objectives(args: &Args, gateway: Option<&Gateway>) -> anyhow::Result<Spec> {
+    if let Some(file) = &args.slo {
+        return Spec::read(file).with_context(|| format!("--slo {}", file.display()));
+    }
+    let Some(gateway) = gateway else {
+        return Ok(Spec::default());
     };
-    read().with_context(|| format!("--slo {}", path.display()))
+    // Older gateways have no such route, and --follow outlasts an outage.
+    Ok(gateway.objectives().await.unwrap_or_else(|error| {
+        screen::complain(&format!("slo: the built-in objectives are used: {error:#}"));
+        Spec::default()
+    }))
 }
 
 /// Longest window: a year.

@@ -1,0 +1,30 @@
+// Names on the map. A name that would cover an earlier one is left out.
+
+const LABELS_MAX = 60;
+const CHARS_MAX = 28;
+const HEIGHT_PX = 15;
+
+export class Labels {
+  /** @param {CanvasRenderingContext2D} context @param {import("/dashboard/map.js").LiveMap} map */
+  constructor(context, { colour, font }) {
+    Object.assign(this, { context, colour, font, placed: [] });
+  }
+
+  /** Writes a name with its middle at (x, y). */
+  add(name, x, y, tone) {
+    const { context, placed } = this;
+    if (placed.length >= LABELS_MAX) return;
+    const letters = [...name];
+    const text = letters.length > CHARS_MAX ? `${letters.slice(0, CHARS_MAX - 1).join("")}…` : name;
+    context.font = `600 11px ${this.font}`;
+    const half = context.measureText(text).width / 2 + 4;
+    if (placed.some((other) => Math.abs(other.x - x) < other.half + half && Math.abs(other.y - y) < HEIGHT_PX)) return;
+    placed.push({ x, y, half });
+    context.fillStyle = this.colour["map-halo"];
+    context.beginPath();
+    context.roundRect(x - half, y - HEIGHT_PX / 2, 2 * half, HEIGHT_PX, 4);
+    context.fill();
+    context.fillStyle = tone;
+    context.fillText(text, x - half + 4, y + 4);
+  }
+}
