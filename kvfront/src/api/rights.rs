@@ -63,7 +63,7 @@ fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
         Role::Drone(id) => {
             let is_own = keys::drone_id(key) == Some(id);
             match action {
-                Action::Read => is_own || key == keys::ZONES_CONFIG,
+                Action::Read => is_own || is_city(key),
                 // Other services act on the id in the record, so it must not name another drone.
                 Action::Write(value) => {
                     is_own
@@ -77,6 +77,10 @@ fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
         }
         Role::Customer | Role::Viewer | Role::Operator | Role::Metrics => false,
     }
+}
+
+fn is_city(key: &str) -> bool {
+    [keys::ZONES_CONFIG, keys::ZONES_FALLBACK].contains(&key) || key.starts_with(keys::ZONES_GEOMETRY_PREFIX)
 }
 
 fn is_reserved(key: &str, action: Action<'_>) -> bool {

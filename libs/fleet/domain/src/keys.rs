@@ -5,6 +5,13 @@ use crate::geo::Point;
 /// Key of the zone configuration ([`crate::zones::ZonesConfig`]).
 pub const ZONES_CONFIG: &str = "zones_config";
 
+/// Key of the last value of [`ZONES_CONFIG`] that could be used.
+pub const ZONES_FALLBACK: &str = "zones_fallback";
+
+/// Prefix of the chunks of a large city. It sorts after the two keys that refer to chunks, so a backup never reads a reference to
+/// chunks that were written behind it.
+pub const ZONES_GEOMETRY_PREFIX: &str = "zones_geometry:";
+
 /// Key of the list of all drone ids: the whole fleet, a JSON array of strings.
 pub const DRONES_INDEX: &str = "drones_index";
 
@@ -26,7 +33,8 @@ pub const DISPATCHER_PREFIX: &str = "dispatcher:";
 /// Key of the counts of the orders that were removed from the KV ([`crate::removed::Removed`]).
 pub const REMOVED_DELIVERIES: &str = "stats:deliveries:removed";
 
-/// Key that exists while a backup runs. No order is removed meanwhile: the backup would have both its record and its count.
+/// Key that exists while a backup runs. No order is removed meanwhile: the backup would have both its record and its count. Nor
+/// are the chunks of a former city.
 pub const BACKUP_RUNNING: &str = "backup:running";
 
 /// Prefix of the delivery records; ids are UUIDv7, so key order is age order.
