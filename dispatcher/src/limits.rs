@@ -30,8 +30,8 @@ pub const REREAD_MAX: usize = 50;
 /// How old an open entry without a record must be before it counts as left behind, in seconds. Gateways write the entry first.
 pub const ORPHAN_AFTER_SEC: f64 = 60.0;
 
-/// Seconds between two reads of the zone configuration.
-pub const ZONES_EVERY_SEC: f64 = 10.0;
+/// Seconds between two looks at the version of the city.
+pub const ZONES_EVERY_SEC: f64 = 1.0;
 
 /// Seconds between two checks for contradictions between drones and deliveries.
 pub const RECONCILE_EVERY_SEC: f64 = 0.25;

@@ -1,7 +1,8 @@
 //! The part of the KV that the dispatcher uses, batches and scans, as a trait. [`kv_client::Kv`] is the real one; tests use one that fails on command.
 
 use async_trait::async_trait;
-use kv_client::{BatchOp, Kv, KvError, OpResult, Page};
+use city_store::{Found, Source};
+use kv_client::{BatchOp, Kv, KvError, OpResult, Page, Version, op};
 use serde_json::Value;
 
 /// The KV as the dispatcher sees it.
@@ -12,6 +13,12 @@ pub trait Store: Send + Sync + 'static {
 
     /// As [`Kv::scan`], in key order.
     async fn scan(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Page<Value>, KvError>;
+
+    /// Reads `key` as text. [`Kv`] does so without parsing it.
+    async fn get_text(&self, key: &str) -> Result<Option<Found>, KvError> {
+        let result = self.batch(vec![op::get(key)], false).await?.pop();
+        result.map_or(Ok(None), OpResult::into_got)
+    }
 }
 
 #[async_trait]
@@ -22,5 +29,28 @@ impl Store for Kv {
 
     async fn scan(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Page<Value>, KvError> {
         Self::scan(self, prefix, after, limit, false).await
+    }
+
+    async fn get_text(&self, key: &str) -> Result<Option<Found>, KvError> {
+        self.get(key).await
+    }
+}
+
+/// A store as the source of the city.
+pub(crate) struct CitySource<'a>(pub(crate) &'a dyn Store);
+
+#[async_trait]
+impl Source for CitySource<'_> {
+    async fn read(&self, key: &str) -> Result<Option<Found>, KvError> {
+        self.0.get_text(key).await
+    }
+
+    async fn swap(&self, key: &str, expected: Option<&Version>, new: &Value) -> Result<bool, KvError> {
+        let result = self.0.batch(vec![op::cas(key, expected, new)?], false).await?.pop();
+        result.map_or(Ok(false), |result| Ok(result.into_swap()?.is_done()))
+    }
+
+    async fn has_keys(&self, prefix: &str) -> Result<bool, KvError> {
+        Ok(!self.0.scan(prefix, None, 1).await?.items.is_empty())
     }
 }

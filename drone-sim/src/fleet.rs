@@ -4,16 +4,18 @@
 //! - `drone-1` … `drone-N` exist, and existing records stay as they are.
 //! - `drones_index` names every drone, sorted by number, even if several processes register parts of the
 //!   fleet at the same time.
-//! - Zones are only read. Until the gateway has written them, the default grid counts.
+//! - No drone is placed by the default grid while the KV has another city, or is getting one.
 
 use std::time::Duration;
 
+use city_store::{Follower, Origin};
 use domain::drone::{Drone, number_of};
 use domain::keys;
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, ZonesConfig};
 use kv_api::MAX_BATCH_OPS;
 use kv_client::{Kv, KvError, OpResult, op};
 use service::Shutdown;
+use service::clock::unix_sec;
 
 /// Most drone records read: the largest fleet, and as many again from earlier, larger settings.
 pub const MAX_RECORDS: usize = 2 * crate::config::DRONE_POOL_LIMIT as usize;
@@ -34,40 +36,40 @@ pub fn default_zones() -> ZonesConfig {
     ZonesConfig::rome(DEFAULT_GRID_ROWS, DEFAULT_GRID_COLS).expect("the default grid is within the limits")
 }
 
-/// The zones in the KV; `None` when there are none, or when they are invalid.
+/// The city in the KV, or else the last good one; `None` when there is neither.
 ///
 /// # Errors
 /// When the KV does not answer.
 pub async fn read_zones(kv: &Kv) -> Result<Option<ZonesConfig>, KvError> {
-    let found = match kv.get::<ZonesConfig>(keys::ZONES_CONFIG).await {
-        Ok(found) => found,
-        Err(error @ KvError::Decode { .. }) => {
-            tracing::warn!(%error, "the zones cannot be used");
-            return Ok(None);
-        }
-        Err(error) => return Err(error),
-    };
-    Ok(found.map(|found| found.value).filter(|zones| match zones.check() {
-        Ok(()) => true,
-        Err(error) => {
-            tracing::warn!(%error, "the zones cannot be used");
-            false
-        }
-    }))
+    let mut city = Follower::new(default_zones());
+    city.refresh(kv, unix_sec()).await?;
+    let city = city.snapshot();
+    Ok(matches!(city.origin, Origin::Stored | Origin::LastGood).then(|| ZonesConfig::clone(&city.city)))
 }
 
-/// The zones in the KV. Waits a little for them, then returns the default grid.
+/// The whole city of [`await_city`].
 ///
 /// # Errors
 /// When the KV does not answer.
 pub async fn await_zones(kv: &Kv, shutdown: &Shutdown) -> Result<ZonesConfig, KvError> {
+    let mut city = Follower::new(default_zones());
+    await_city(kv, &mut city, shutdown).await?;
+    Ok(ZonesConfig::clone(&city.snapshot().city))
+}
+
+/// Refreshes `city` until it has the city of the KV. If the KV has none, it waits a little and then settles for the default.
+///
+/// # Errors
+/// When the KV does not answer, or has a city that cannot be read yet.
+pub async fn await_city(kv: &Kv, city: &mut Follower, shutdown: &Shutdown) -> Result<(), KvError> {
     let until = tokio::time::Instant::now() + ZONES_WAIT;
     loop {
-        if let Some(zones) = read_zones(kv).await? {
-            return Ok(zones);
-        }
-        if tokio::time::Instant::now() >= until || !shutdown.sleep(ZONES_POLL).await {
-            return Ok(default_zones());
+        city.refresh(kv, unix_sec()).await?;
+        if matches!(city.snapshot().origin, Origin::Stored | Origin::LastGood)
+            || tokio::time::Instant::now() >= until
+            || !shutdown.sleep(ZONES_POLL).await
+        {
+            return city.snapshot().require_known();
         }
     }
 }

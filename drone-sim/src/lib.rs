@@ -24,6 +24,8 @@ use std::time::Duration;
 use access::{Access, KeySource};
 use anyhow::Context;
 use bus::{Bus, Topic};
+use city_store::Follower;
+use domain::zones::ZonesConfig;
 use kv_client::{Kv, KvError, Options};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -151,9 +153,8 @@ impl Ticker {
 
     async fn fly(&mut self, beat: &Heartbeat, shutdown: &Shutdown) {
         let kv = self.kv.clone();
-        let zones = self
-            .retry_until_done(beat, "zones", async || fleet::await_zones(&kv, shutdown).await)
-            .await;
+        let city = self.await_city(beat, shutdown).await;
+        let zones = ZonesConfig::clone(&city.snapshot().in_force);
         let part = self.config.part();
         let made = self
             .retry_until_done(beat, "registration", async || {
@@ -165,8 +166,9 @@ impl Ticker {
 
         let flight = self.config.flight();
         let (telemetry, metrics) = (Arc::clone(&self.telemetry), self.metrics.clone());
-        let mut simulator =
-            Simulator::new(kv, part, flight, zones, telemetry, metrics, self.clock.now()).traced(self.tracer.clone());
+        let mut simulator = Simulator::new(kv, part, flight, zones, telemetry, metrics, self.clock.now())
+            .following(city)
+            .traced(self.tracer.clone());
         let tick = self.config.tick();
         let mut backoff = Backoff::default();
         let mut due_sec = self.clock.now().steady_sec;
@@ -199,6 +201,16 @@ impl Ticker {
             let pause_sec = (due_sec - self.clock.now().steady_sec).max(0.0);
             tokio::time::sleep(Duration::from_secs_f64(pause_sec)).await;
         }
+    }
+
+    async fn await_city(&mut self, beat: &Heartbeat, shutdown: &Shutdown) -> Follower {
+        let mut city = Follower::new(fleet::default_zones());
+        let mut backoff = Backoff::default();
+        while let Err(error) = fleet::await_city(&self.kv, &mut city, shutdown).await {
+            beat.failed(format_args!("zones: {error}"));
+            backoff.wait(&mut self.rng, &error).await;
+        }
+        city
     }
 
     /// Repeats `act` until it succeeds, because no drone can fly until then.

@@ -19,6 +19,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use city_store::Follower;
 use domain::chargers::{self, Place};
 use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC, number_of};
 use domain::events::DroneUpdate;
@@ -41,8 +42,8 @@ use crate::telemetry::Telemetry;
 /// How many times a write is tried in one tick when other processes keep changing the record.
 pub const MERGE_ROUNDS: u32 = 3;
 
-/// The zones are read again after this many seconds.
-const ZONES_REFRESH_SEC: f64 = 10.0;
+/// The city's version is read again after this many seconds.
+const ZONES_REFRESH_SEC: f64 = 1.0;
 
 /// Missing drones are registered again at most this often, seconds.
 const REGISTER_AGAIN_SEC: f64 = 5.0;
@@ -76,7 +77,9 @@ pub struct Simulator {
     kv: Kv,
     part: Part,
     flight: Flight,
-    zones: ZonesConfig,
+    city: Follower,
+    /// The city with the no-fly zones that are in force.
+    zones: Arc<ZonesConfig>,
     zones_read_sec: f64,
     registered_sec: f64,
     legs: Legs,
@@ -126,7 +129,8 @@ impl Simulator {
             slots: are_slots_shared.then(|| Slots::new(part.clone(), flight.charger_slots)),
             part,
             flight,
-            zones,
+            zones: Arc::new(zones.in_force(now.unix_sec)),
+            city: Follower::new(zones),
             zones_read_sec: now.steady_sec,
             registered_sec: now.steady_sec,
             legs: Legs::default(),
@@ -137,6 +141,13 @@ impl Simulator {
             telemetry,
             metrics,
         }
+    }
+
+    /// The same in the city that `city` has read, so that a large one is not prepared twice.
+    #[must_use]
+    pub fn following(self, city: Follower) -> Self {
+        let zones = Arc::clone(&city.snapshot().in_force);
+        Self { city, zones, ..self }
     }
 
     /// The same, recording the flights of orders that are traced.
@@ -207,10 +218,9 @@ impl Simulator {
         if now.steady_sec - self.zones_read_sec < ZONES_REFRESH_SEC {
             return Ok(());
         }
-        // Equal zones are kept, because they have cached their routes.
-        if let Some(zones) = fleet::read_zones(&self.kv).await?.filter(|zones| *zones != self.zones) {
-            self.zones = zones;
-        }
+        self.city.refresh(&self.kv, now.unix_sec).await?;
+        self.city.snapshot().require_known()?;
+        self.zones = Arc::clone(&self.city.snapshot().in_force);
         self.zones_read_sec = now.steady_sec;
         Ok(())
     }

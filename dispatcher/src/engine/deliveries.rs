@@ -45,8 +45,9 @@ fn is_cut_off(order: &Delivery, zones: &ZonesConfig) -> bool {
 
 impl Engine {
     /// Checks each new order once, and again when the zones change. An order outside the area, in a no-fly zone or beyond every drone's
-    /// range fails at once instead of waiting for ever. Any other order is marked as flyable.
-    pub(super) async fn screen(&mut self) -> Result<(), KvError> {
+    /// range fails at once instead of waiting for ever. Any other order is marked as flyable. Returns false, and fails none, if the city
+    /// turns out to have changed.
+    pub(super) async fn screen(&mut self) -> Result<bool, KvError> {
         let now = self.now();
         let (zones, energy) = (&self.zones, &self.parts.rules.energy);
         let mut failed = Vec::new();
@@ -69,7 +70,11 @@ impl Engine {
                 });
             }
         }
-        self.change_deliveries(failed).await.map(drop)
+        // A failure is final, and the order may have been placed for a city that was stored a moment ago.
+        if !failed.is_empty() && !self.read_zones().await? {
+            return Ok(false);
+        }
+        self.change_deliveries(failed).await.map(|_| true)
     }
 
     /// Advances every delivery whose drone has started to move or has arrived.

@@ -13,6 +13,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
+use city_store::Follower;
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::{Drone, DroneStatus};
 use domain::events::{DeliveryEvent, DeliveryStatusChanged};
@@ -70,7 +71,9 @@ pub struct Parts {
 /// The dispatcher without network and loops: call [`Engine::round`] again and again.
 pub struct Engine {
     parts: Parts,
-    zones: ZonesConfig,
+    city: Follower,
+    /// The city with the no-fly zones that are in force.
+    zones: Arc<ZonesConfig>,
     mirror: Mirror,
     zones_due: Timer,
     fleet_due: Timer,
@@ -110,9 +113,11 @@ impl Engine {
     pub fn new(parts: Parts) -> Self {
         let zones = ZonesConfig::build(ROME, DEFAULT_GRID_ROWS, DEFAULT_GRID_COLS)
             .expect("the default grid is one of the tested ones");
+        let city = Follower::new(zones);
         Self {
             parts,
-            zones,
+            zones: Arc::clone(&city.snapshot().in_force),
+            city,
             mirror: Mirror::default(),
             zones_due: Timer::default(),
             fleet_due: Timer::default(),
@@ -147,10 +152,14 @@ impl Engine {
     pub async fn round(&mut self, hints: Hints) -> Result<RoundReport, KvError> {
         let started = Instant::now();
         self.traces.flights = hints.contexts;
-        self.refresh_zones().await?;
+        if !self.refresh_zones().await? {
+            return Ok(RoundReport::default());
+        }
         self.refresh_fleet(hints.drones).await?;
         self.refresh_orders(hints.orders).await?;
-        self.screen().await?;
+        if !self.screen().await? {
+            return Ok(RoundReport { again: true });
+        }
         self.advance().await?;
         self.lose_silent().await?;
         self.reconcile().await?;

@@ -1,10 +1,10 @@
 //! Reads the KV into the mirror: by scan when one is due, by key when a hint names a record.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 use domain::delivery::{Delivery, OpenEntry};
 use domain::keys;
-use domain::zones::ZonesConfig;
 use kv_client::{KvError, OpResult, Version, Versioned, key_of, op};
 use serde_json::Value;
 
@@ -13,6 +13,7 @@ use crate::limits::{
     FLEET_PAGE, MIRROR_DRONES_MAX, MIRROR_ORDERS_MAX, ORPHAN_AFTER_SEC, REREAD_AFTER_SEC, REREAD_MAX, SWEEP_MIN_SEC,
     SWEEP_PER_RECORD_SEC, ZONES_EVERY_SEC,
 };
+use crate::store::CitySource;
 
 /// An open entry as a sweep found it.
 struct SweptEntry {
@@ -22,29 +23,26 @@ struct SweptEntry {
 }
 
 impl Engine {
-    /// Reads the zone configuration now and then. A missing or unusable one leaves the last good one in force; the gateway
-    /// writes it anew.
-    pub(super) async fn refresh_zones(&mut self) -> Result<(), KvError> {
+    /// Reads the city when due. Returns whether it is known; nothing may be decided otherwise.
+    pub(super) async fn refresh_zones(&mut self) -> Result<bool, KvError> {
+        if self.zones_due.is_due(self.now(), ZONES_EVERY_SEC) {
+            self.read_zones().await?;
+        }
+        Ok(self.city.snapshot().is_known())
+    }
+
+    /// Reads the city now. Returns whether the one that was used so far still counts.
+    pub(super) async fn read_zones(&mut self) -> Result<bool, KvError> {
         let now = self.now();
-        if !self.zones_due.is_due(now, ZONES_EVERY_SEC) {
-            return Ok(());
-        }
-        let found = self.read_one(keys::ZONES_CONFIG.to_owned()).await?;
+        self.city.refresh(&CitySource(&*self.parts.store), now).await?;
         self.zones_due.done(now);
-        let Some(found) = found else { return Ok(()) };
-        match parse::<ZonesConfig>(found) {
-            Ok(zones) => match zones.record.check() {
-                // Keep the current zones if they are equal, because they have cached their routes.
-                Ok(()) if zones.record == self.zones => {}
-                Ok(()) => {
-                    self.zones = zones.record;
-                    self.mirror.screen_again();
-                }
-                Err(error) => self.complain(keys::ZONES_CONFIG, &error),
-            },
-            Err(error) => self.complain(keys::ZONES_CONFIG, &error),
+        let city = self.city.snapshot();
+        if Arc::ptr_eq(&self.zones, &city.in_force) {
+            return Ok(city.is_known());
         }
-        Ok(())
+        self.zones = Arc::clone(&city.in_force);
+        self.mirror.screen_again();
+        Ok(false)
     }
 
     /// Scans the fleet when due; else reads the drones that were hinted at.
@@ -278,15 +276,6 @@ impl Engine {
             timestamp: now,
         };
         self.batch(vec![op::cas(keys::open(id), None, &entry)?]).await.map(drop)
-    }
-
-    async fn read_one(&self, key: String) -> Result<Option<Versioned<Value>>, KvError> {
-        let mut results = self.batch(vec![op::get(key)]).await?;
-        match results.pop() {
-            Some(OpResult::Got(found)) => Ok(found),
-            Some(OpResult::Failed(error)) => Err(error),
-            _ => Ok(None),
-        }
     }
 }
 

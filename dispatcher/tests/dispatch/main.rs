@@ -7,6 +7,7 @@
 
 mod bad_telemetry;
 mod charging;
+mod city;
 mod compare;
 mod confirmations;
 mod crashes;

@@ -553,9 +553,15 @@ async fn the_zones_of_the_gateway_count() {
     let grid = ZonesConfig::rome(3, 4).unwrap();
     kv.set(keys::ZONES_CONFIG, &grid);
     assert_eq!(fleet::await_zones(&client, &Shutdown::new()).await.unwrap(), grid);
-    kv.with(|store| store.remove(keys::ZONES_CONFIG));
+    kv.set(keys::ZONES_CONFIG, &json!({"rows": 1}));
+    assert_eq!(fleet::await_zones(&client, &Shutdown::new()).await.unwrap(), grid);
+    kv.with(|store| store.remove(keys::ZONES_CONFIG) && store.remove(keys::ZONES_FALLBACK));
     let stopped = Shutdown::new();
     stopped.stop();
+    // The first city is being stored.
+    kv.set("zones_geometry:first-1:0", "{");
+    assert!(fleet::await_zones(&client, &stopped).await.is_err());
+    kv.with(|store| store.remove("zones_geometry:first-1:0"));
     assert_eq!(
         fleet::await_zones(&client, &stopped).await.unwrap(),
         fleet::default_zones()
