@@ -1,6 +1,7 @@
 //! `dronedispatch backup` and `restore`.
 
 mod changing_ring;
+mod city;
 mod drill;
 mod mistakes;
 

@@ -11,13 +11,19 @@ const API_KEY_PREFIX: &str = "auth:key:";
 /// The ids of API keys that are remembered. A few are enough to tell whether the secret fits.
 const API_KEYS_MAX: usize = 100;
 /// What an installation writes by itself when it starts on empty disks.
-const OWN_KEYS: [&str; 4] = [
+const OWN_KEYS: [&str; 5] = [
     keys::ZONES_CONFIG,
+    keys::ZONES_FALLBACK,
     keys::DRONES_INDEX,
     keys::DISPATCHER_ALIVE,
     keys::BACKUP_RUNNING,
 ];
-const OWN_PREFIXES: [&str; 3] = [keys::DRONE_PREFIX, keys::CHARGER_PREFIX, keys::DISPATCHER_PREFIX];
+const OWN_PREFIXES: [&str; 4] = [
+    keys::DRONE_PREFIX,
+    keys::CHARGER_PREFIX,
+    keys::DISPATCHER_PREFIX,
+    keys::ZONES_GEOMETRY_PREFIX,
+];
 
 /// A summary of a backup.
 #[derive(Debug, Default)]
@@ -119,7 +125,13 @@ mod tests {
     fn what_a_start_on_empty_disks_writes_replaces_nothing() {
         let mut good = of(&["auth:key:1", "delivery:1", "drone:drone-1", "note"]);
         good.add_rows(Service::Workflow, 3);
-        let fresh = of(&["audit:1", "auth:revision", "drone:drone-1", "zones_config"]);
+        let fresh = of(&[
+            "audit:1",
+            "auth:revision",
+            "drone:drone-1",
+            "zones_config",
+            "zones_fallback",
+        ]);
         assert_eq!(fresh.lacks(&good), ["orders", "other keys", "API keys", "workflows"]);
         assert_eq!(of(&[]).lacks(&fresh), ["zones or drones"]);
         assert!(good.lacks(&fresh).is_empty() && good.lacks(&good).is_empty());

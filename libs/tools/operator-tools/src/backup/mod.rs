@@ -4,6 +4,7 @@
 //! - `services` finds the two services that have a database.
 //! - `file` has the format, `contents` says what a file holds, and `streams` opens files and pipes.
 
+mod city;
 mod contents;
 mod file;
 mod keys;

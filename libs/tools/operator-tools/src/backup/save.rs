@@ -13,6 +13,7 @@ use serde::de::IgnoredAny;
 use snapshot::Service;
 use snapshot::client::{Client, Error, Snapshot};
 
+use super::city::CityKeys;
 use super::file::{Encoder, ServicePage};
 use super::streams::Output;
 use super::{Args, Outage, Part, Progress, REQUEST_TIMEOUT, with_retries};
@@ -136,14 +137,15 @@ impl Saving {
         let removes_orders = with_retries(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES))
             .await?
             .is_some();
+        let mut city = CityKeys::default();
         let mut next = Some(String::new());
         while let Some(after) = next {
-            if removes_orders {
+            if removes_orders || city.has_chunks() {
                 let options = PutOptions {
                     ttl: Some(REQUEST_TIMEOUT),
                     fence: None,
                 };
-                // A failure is ignored: a KV that accepts no writes cannot remove orders either, and the backup must still run.
+                // A failure is ignored: a KV that accepts no writes cannot remove orders or chunks either, and the backup must still run.
                 let _ = kv.put_with(BACKUP_RUNNING, &true, options).await;
             }
             let mut page = with_retries(|| kv.export(&after))
@@ -151,10 +153,11 @@ impl Saving {
                 .context("no backup was written")?;
             page.items
                 .retain(|item| !(removes_orders && item.key == BACKUP_RUNNING));
+            page.items.iter().for_each(|item| city.add(item));
             self.output.write(&self.encoder.keys(&page.items)?).await?;
             self.progress.add(page.items.len(), 0);
             next = page.next;
         }
-        Ok(())
+        city.check(kv).await.context("no backup was written")
     }
 }

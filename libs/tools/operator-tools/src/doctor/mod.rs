@@ -1,5 +1,6 @@
 //! `dronedispatch doctor`: finds problems and says what to do about them.
 
+mod city;
 mod creators;
 mod etcd;
 mod finding;
@@ -81,6 +82,7 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     findings.extend(probes.findings());
     findings.extend(probes.unchecked_nodes());
     findings.extend(security::open_ports(&args.host, &probes.running()).await);
+    findings.extend(city::examine(&args.host, &probes.running(), &credentials).await);
     findings.extend(creators::examine(&args.host, &probes.running(), &credentials).await);
     let state = findings.iter().map(|finding| finding.state).max().unwrap_or(State::Ok);
     let diagnosis = Diagnosis { state, findings };
