@@ -167,7 +167,10 @@ fn check_optional_url(setting: &str, url: &str) -> Result<(), SettingError> {
 
 impl Config {
     /// The grid and the no-fly zones that the settings describe.
-    pub(crate) fn zones(&self) -> Result<ZonesConfig, SettingError> {
+    ///
+    /// # Errors
+    /// When they do not fit together.
+    pub fn zones(&self) -> Result<ZonesConfig, SettingError> {
         let grid = ZonesConfig::rome(self.grid_rows, self.grid_cols);
         let zones = grid.and_then(|grid| grid.with_no_fly(self.no_fly.no_fly_zones.clone()));
         zones.map_err(|error| match error {

@@ -13,10 +13,13 @@
 //! - `submit`: how an order gets into the KV; `cancel`; `listing`: reads; `visibility`: who sees which order
 //! - `index`, `hints`, `status`, `idempotency`: background loops
 //! - `feed`: `GET /events`; `playback`: `GET /playback`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
+//! - `zones`: the city, and `/zones`
 //! - `history`: archives and removes ended orders
 //! - `page`: the dashboard's files; `openapi`: the API's document, and the page `/docs`
 
 mod app;
+mod asset;
+mod body;
 mod cancel;
 mod clock;
 mod cluster;

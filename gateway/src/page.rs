@@ -4,21 +4,14 @@
 //! path. So browsers can cache them for a year and never mix two releases, without a build step.
 
 use std::collections::HashMap;
-use std::io::Write;
 use std::sync::LazyLock;
 
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
-use http::header::InvalidHeaderValue;
-use http::header::{
-    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
-    REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
-};
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::header::{CONTENT_SECURITY_POLICY, InvalidHeaderValue, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
+use http::{HeaderMap, HeaderValue};
 use service::http::ApiError;
 
+use crate::asset::Asset;
 use crate::hash::stable_hash;
 use crate::tiles::Tiles;
 
@@ -66,16 +59,6 @@ fn media_type(name: &str) -> &'static str {
     }
 }
 
-/// A file, ready to be sent.
-#[derive(Clone)]
-struct Asset {
-    media_type: &'static str,
-    plain: Bytes,
-    zipped: Bytes,
-    /// Hash of the plain text.
-    tag: String,
-}
-
 /// All files, and the version in the paths between them.
 struct Assets {
     version: String,
@@ -96,20 +79,6 @@ impl Assets {
         Self {
             files: files.collect(),
             version,
-        }
-    }
-}
-
-impl Asset {
-    fn new(media_type: &'static str, text: String) -> Self {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-        // Writing to memory cannot fail.
-        let _ = encoder.write_all(text.as_bytes());
-        Self {
-            media_type,
-            tag: stable_hash(text.as_bytes()),
-            zipped: encoder.finish().map(Bytes::from).unwrap_or_default(),
-            plain: Bytes::from(text),
         }
     }
 }
@@ -196,50 +165,18 @@ fn answer(name: &str, request: &HeaderMap, keep: &'static str) -> Response {
 }
 
 fn respond(asset: &Asset, request: &HeaderMap, keep: &'static str, policy: HeaderValue) -> Response {
-    let zip = accepts_gzip(request) && !asset.zipped.is_empty();
-    let tag = format!("\"{}{}\"", asset.tag, if zip { "-gzip" } else { "" });
-    let known = request.get_all(IF_NONE_MATCH).iter().any(|value| {
-        let tags = value.to_str().unwrap_or_default();
-        tags.split(',').any(|one| one.trim().trim_start_matches("W/") == tag)
-    });
-    let mut headers = HeaderMap::new();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(asset.media_type));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static(keep));
-    headers.insert(VARY, HeaderValue::from_static("accept-encoding"));
+    let mut response = asset.respond(request, keep);
+    let headers = response.headers_mut();
     headers.insert(CONTENT_SECURITY_POLICY, policy);
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-    headers.insert(
-        ETAG,
-        HeaderValue::from_str(&tag).expect("hexadecimal digits in quotes are a valid header"),
-    );
-    if known {
-        return (StatusCode::NOT_MODIFIED, headers).into_response();
-    }
-    if zip {
-        headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-    }
-    let body = if zip { &asset.zipped } else { &asset.plain };
-    (headers, body.clone()).into_response()
-}
-
-/// Whether the client accepts gzip (RFC 9110, §12.5.3). Only what browsers send is supported: the name, with
-/// a weight above 0.
-fn accepts_gzip(request: &HeaderMap) -> bool {
-    let values = request
-        .get_all(ACCEPT_ENCODING)
-        .iter()
-        .filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split(',')).any(|one| {
-        let mut parts = one.split(';').map(str::trim);
-        let is_gzip = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
-        let weight = parts.find_map(|part| part.strip_prefix("q="));
-        is_gzip && weight.is_none_or(|weight| weight.parse().is_ok_and(|weight: f32| weight > 0.0))
-    })
+    response
 }
 
 #[cfg(test)]
 mod tests {
+    use http::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, ETAG, IF_NONE_MATCH};
+
     use super::*;
 
     /// Checks that no file is missing in [`FILES`].

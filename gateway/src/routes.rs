@@ -12,8 +12,6 @@ use bytes::Bytes;
 use domain::delivery::Delivery;
 use domain::geo::Point;
 use domain::order::NewOrder;
-use domain::zones::ZonesConfig;
-use futures_util::StreamExt;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use schemars::JsonSchema;
@@ -23,9 +21,9 @@ use service::auth::{Principal, Right};
 use service::http::openapi::SERVICE_TAG;
 use service::http::route::{self, Route, delete, get, post};
 use service::http::{ApiError, FixedBody, Json, Path, Query, Routes, Warnings, body_text, detached, packed};
-use tokio::time::timeout;
 
 use crate::app::App;
+use crate::body::BodyLimit;
 use crate::cluster::{self, DispatcherList};
 use crate::feed::{EventsQuery, LatencySummary};
 use crate::listing::{Deliveries, Drones, ListQuery, ZonedDrone};
@@ -35,15 +33,15 @@ use crate::sender::Sender;
 use crate::stats::Counts;
 use crate::status::ReceivedEvent;
 use crate::submit::{IDEMPOTENCY_KEY_NAME, IdempotencyKey, idempotency_key};
-use crate::{cancel, feed, openapi, page, submit, visibility};
+use crate::{cancel, feed, openapi, page, submit, visibility, zones};
 
 /// Largest order, in bytes. A typical one has about 150.
 pub(crate) const ORDER_MAX_BYTES: usize = 64 * 1024;
-/// How much of a too large body is read and discarded. Closing the connection earlier could keep the client
-/// from seeing the answer.
-const DISCARD_MAX_BYTES: usize = 8 << 20;
-/// Longest time a client may take to send an order.
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+const ORDER_BODY: BodyLimit = BodyLimit {
+    what: "an order",
+    max_bytes: ORDER_MAX_BYTES,
+    timeout: Duration::from_secs(10),
+};
 /// Events in the answer of `/stats`.
 const RECENT_SHOWN: usize = 20;
 /// The id in the document's examples.
@@ -117,7 +115,7 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
         .get("/dashboard/{version}/{file}", Right::Public, versioned)
         .hidden()
         .group("deliveries", delivery_routes().into_iter().chain([track]))
-        .group("fleet", fleet_routes())
+        .group("fleet", zones::routes().into_iter().chain(fleet_routes()))
         .group("watching", watching_routes())
         .group(cluster::TAG.0, [dispatchers])
         .group(SERVICE_TAG, service)
@@ -160,9 +158,8 @@ fn delivery_routes() -> [Route<Arc<App>>; 5] {
     ]
 }
 
-fn fleet_routes() -> [Route<Arc<App>>; 3] {
+fn fleet_routes() -> [Route<Arc<App>>; 2] {
     [
-        get("/zones", Right::ReadOne, zones).doc("getZones", "Get the grid of zones and the no-fly zones"),
         get("/drones", Right::View, list_drones)
             .doc("listDrones", "List all drones")
             .response::<Drones>(200, "The fleet"),
@@ -208,13 +205,16 @@ async fn create_delivery(
 ) -> Result<(StatusCode, [(HeaderName, HeaderValue); 1], Record<Delivery>), ApiError> {
     let checked = async {
         let key = idempotency_key(&headers)?;
-        let body = read_body(body).await?;
+        let body = ORDER_BODY.read(body).await?;
         let sender = Sender::new(principal, &headers, &warnings)?;
         let text = body_text(packed(&headers), &body, ORDER_MAX_BYTES)?;
         Ok::<_, ApiError>((key, sender, parse_order(&text, &warnings)?))
     };
     let (key, sender, order) = checked.await.inspect_err(|_| {
         app.counters.refused.inc();
+    })?;
+    app.zones.catch_up_for(&order).await.inspect_err(|_| {
+        app.counters.unavailable.inc();
     })?;
     let reference = order.reference.clone();
     let accepted = detached(async move { submit::submit(&app, &sender, &order, key).await }).await?;
@@ -230,34 +230,6 @@ async fn create_delivery(
     let location = HeaderValue::try_from(format!("/deliveries/{}", accepted.record.id))
         .map_err(|_| ApiError::internal(format!("the stored id {:?} is not one of ours", accepted.record.id)))?;
     Ok((status, [(LOCATION, location)], record(accepted.record)))
-}
-
-async fn read_body(body: Body) -> Result<Vec<u8>, ApiError> {
-    timeout(BODY_TIMEOUT, async {
-        let mut kept = Vec::new();
-        let mut len = 0_usize;
-        let mut chunks = body.into_data_stream();
-        while let Some(chunk) = chunks.next().await {
-            let chunk =
-                chunk.map_err(|error| ApiError::malformed(format!("the request body could not be read: {error}")))?;
-            len = len.saturating_add(chunk.len());
-            if len <= ORDER_MAX_BYTES {
-                kept.extend_from_slice(&chunk);
-            } else if len > DISCARD_MAX_BYTES {
-                break;
-            }
-        }
-        if len > ORDER_MAX_BYTES {
-            let detail = format!("the request body is larger than {ORDER_MAX_BYTES} bytes, the most an order may have");
-            return Err(ApiError::too_large(detail));
-        }
-        Ok(kept)
-    })
-    .await
-    .unwrap_or_else(|_| {
-        let detail = format!("the request body did not arrive within {} s", BODY_TIMEOUT.as_secs());
-        Err(ApiError::new(StatusCode::REQUEST_TIMEOUT, detail))
-    })
 }
 
 async fn list_deliveries(
@@ -286,7 +258,8 @@ async fn delivery_route(
         origin, destination, ..
     } = serde_json::from_str(record.get())
         .map_err(|error| ApiError::internal(format!("the record of delivery {id} cannot be read: {error}")))?;
-    let way = app.zones.known().no_fly.way(origin, destination);
+    app.zones.wait_until_read().await?;
+    let way = app.zones.in_force(app.now()).way(origin, destination);
     if !way.exists() {
         let detail = format!("delivery {id} has no route: no-fly zones enclose its origin or its destination");
         return Err(ApiError::new(StatusCode::CONFLICT, detail));
@@ -316,12 +289,6 @@ async fn get_drone(
     Path(Id(id)): Path<Id>,
 ) -> Result<Record<ZonedDrone>, ApiError> {
     visibility::drone(&app.listing, &principal, &id).await.map(record)
-}
-
-async fn zones(State(app): Shared) -> Result<Record<Arc<ZonesConfig>>, ApiError> {
-    detached(async move { app.zones.load().await.map_err(|error| crate::error::api_error(&error)) })
-        .await
-        .map(record)
 }
 
 async fn show_stats(State(app): Shared) -> Result<Json<Stats>, ApiError> {

@@ -30,16 +30,12 @@ use crate::routes::{ORDER_MAX_BYTES, routes};
 use crate::slashes;
 use crate::stats::{self, Stats};
 use crate::status::{self, RecentEvents};
-use crate::zones::Zones;
+use crate::zones::{self, Zones};
 
 /// Longest wait for one KV call: a request has two seconds in all.
 const KV_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often the zones are read. This read also shows whether the KV answers.
-const KV_CHECK_EVERY: Duration = Duration::from_millis(500);
-/// After this long without an answer from the KV the gateway is not ready.
-const KV_MAX_SILENCE: Duration = Duration::from_secs(5);
-/// After this long without a written index the gateway is not ready. It is longer than [`KV_MAX_SILENCE`]
-/// because the index fails only when the KV does.
+/// After this long without a written index the gateway is not ready. It is longer than the limit of
+/// the check `kv`, because the index fails only when the KV does.
 const INDEX_MAX_SILENCE: Duration = Duration::from_secs(60);
 /// For loops that the gateway can work without. `/ready` still shows their failures.
 const NEVER: Duration = Duration::MAX;
@@ -106,7 +102,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let cluster_clock = Arc::clone(&clock);
     let slo = Arc::new(config.slo()?);
     let (hint_sender, hint_queue) = HintSender::new(&metrics);
-    let zones = Arc::new(Zones::new(kv.clone(), config.zones()?));
+    let zones = Arc::new(Zones::new(kv.clone(), config.zones()?, Arc::clone(&clock)));
     let archive = Archive::new(&config.history, Arc::clone(&clock))?.map(Arc::new);
     let app = Arc::new(App {
         listing: Listing::new(kv.clone(), Arc::clone(&zones), archive.clone()),
@@ -142,20 +138,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         });
     }
 
-    tasks.spawn("kv", KV_MAX_SILENCE, |beat, shutdown| {
-        let app = Arc::clone(&app);
-        async move {
-            loop {
-                match app.zones.load().await {
-                    Ok(_) => beat.ok(),
-                    Err(error) => beat.failed(error),
-                }
-                if !shutdown.sleep(KV_CHECK_EVERY).await {
-                    return;
-                }
-            }
-        }
-    });
+    zones::start(&app.zones, &tasks);
     let copier = start_history(&config, &app, archive, &metrics, &tasks);
     let requests = Topic::work(config.delivery_req_queue);
     let statuses = Topic::broadcast(config.delivery_status_queue);
@@ -203,6 +186,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     tasks.spawn("cluster", NEVER, |beat, shutdown| {
         feed::follow_cluster(
             app.kv.clone(),
+            Arc::clone(&app.zones),
             Arc::clone(&app.feed),
             Arc::clone(&app.clock),
             beat,

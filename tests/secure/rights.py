@@ -25,6 +25,8 @@ TABLES = {
         (r"GET /(deliveries|events)", f"customer {STAFF}"),
         (r"POST /deliveries", "customer"),
         (r"DELETE /deliveries/x", "customer operator"),
+        (r"GET /zones/status", STAFF),
+        (r"(PUT|DELETE) /zones", ""),
         (r"GET /(drones|stats|slo|playback|cluster.*|chaos)", STAFF),
         (r"POST /chaos/x/x", "operator"),
     ],
@@ -123,7 +125,7 @@ def check_kv(checks, system):
 
     drone = system.key("drone:own-1")
     checks.check("a drone changes its own record in every way", statuses(drone, changes("drone:own-1", {"id": "own-1"})) == {200})
-    for other in ("drone:own-10", "drone:drone-2", "drone:own-1/../drone:drone-2", "zones_config", "delivery:d", "auth:key:0"):
+    for other in ("drone:own-10", "drone:drone-2", "drone:own-1/../drone:drone-2", "zones_config", "zones_fallback", "zones_geometry:a:0", "delivery:d", "auth:key:0"):
         got = statuses(drone, changes(other, {"id": "own-1"}))
         checks.check(f"it changes {other} in none", got == {403}, got)
     checks.check("nor anything at a kvstore", statuses(drone, changes("drone:own-1", 1), "kvstore_a") == {403})
@@ -137,6 +139,8 @@ def check_kv(checks, system):
     got = [system.call("kvfront", f"GET /{path}", drone).status for path in reads]
     got += [system.call("lb", f"GET /deliveries/{order}", drone).status for order in ("mine", "other")]
     checks.check("it reads the zones and its own order, and no more", got == [200, 200, 404, 403, 403, 403, 200, 404], got)
+    got = [system.call("kvfront", f"GET /kv/{key}", drone).status for key in ("zones_fallback", "zones_geometry:a:0", "zones_other")]
+    checks.check("it may read the city's other keys", got == [200, 404, 403], got)
     statuses(system.admin, [(f"DELETE /kv/delivery:{order}", None) for order in ("mine", "other")])
 
     app, wide = system.key("kv:app:"), system.key("kv:")

@@ -30,7 +30,14 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(2);
 const DISPATCHER_GRACE: Duration = Duration::from_secs(3);
 
 /// Reads the state of the KV cluster, and whether a dispatcher runs, while there are viewers, until `shutdown`.
-pub(crate) async fn follow_cluster(kv: Kv, feed: Arc<Feed>, clock: Clock, beat: Heartbeat, shutdown: Shutdown) {
+pub(crate) async fn follow_cluster(
+    kv: Kv,
+    zones: Arc<Zones>,
+    feed: Arc<Feed>,
+    clock: Clock,
+    beat: Heartbeat,
+    shutdown: Shutdown,
+) {
     beat.ok();
     let mut readable_since = Instant::now();
     let mut asked_at = Instant::now();
@@ -63,6 +70,7 @@ pub(crate) async fn follow_cluster(kv: Kv, feed: Arc<Feed>, clock: Clock, beat: 
             error: answer.as_ref().err().map(ToString::to_string),
             cluster: answer.ok().map(Record::new),
             dispatching,
+            city: zones.is_read().then(|| zones.tag()),
         });
     }
 }

@@ -59,6 +59,9 @@ pub(super) struct ClusterState {
     pub(super) error: Option<String>,
     /// Whether a dispatcher takes orders; `None` when that is not known.
     pub(super) dispatching: Option<bool>,
+    /// A short text that changes with the city; absent until the gateway has read one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) city: Option<String>,
 }
 
 #[derive(Debug)]

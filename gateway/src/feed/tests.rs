@@ -174,6 +174,7 @@ fn a_stream_that_is_cut_after_any_byte_goes_on_without_a_gap() {
             ok: true,
             cluster: None,
             dispatching: None,
+            city: None,
             has_quorum: true,
             error: None,
         });

@@ -6,6 +6,7 @@
 )]
 
 mod cancelling;
+mod city;
 mod cluster;
 mod document;
 mod events;

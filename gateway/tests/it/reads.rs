@@ -145,7 +145,7 @@ async fn no_fly_zones_are_stored_with_the_grid_and_shown() {
     assert_eq!(world.get("/zones").await.1["no_fly"], no_fly);
     let mut stored = world.kv.value("zones_config").unwrap();
     assert_eq!(stored["no_fly"], no_fly);
-    // Invalid zones are replaced by those of the settings.
+    // Invalid zones leave the last good ones in use.
     stored["no_fly"][0]["vertices"] = json!([corner(41.0, 12.0)]);
     world.kv.set("zones_config", &stored);
     assert_eq!(world.get("/zones").await.1["no_fly"], no_fly);

@@ -1,0 +1,105 @@
+//! The loops that follow the city and remove its old chunks.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use city_store::{Follower, Source as _, Sweeper};
+use domain::keys::DISPATCHER_ALIVE;
+use service::{Heartbeat, Shutdown, Tasks};
+use tokio::time::{Instant, sleep};
+
+use super::Zones;
+
+/// How often the city's version is read. This read also shows whether the KV responds.
+const KV_CHECK_EVERY: Duration = Duration::from_millis(500);
+/// After this long without a response from the KV the gateway is not ready.
+const KV_MAX_SILENCE: Duration = Duration::from_secs(5);
+/// How often the chunks in use are compared with their checksum.
+const VERIFY_EVERY: Duration = Duration::from_mins(1);
+/// How often unused chunks are looked at while there are some, or after the city has changed.
+const SWEEP_EVERY: Duration = Duration::from_secs(10);
+/// How often they are looked for otherwise. A writer that crashed leaves no other trace.
+const IDLE_SWEEP_EVERY: Duration = Duration::from_mins(10);
+
+/// Starts the loops. Their checks in `/ready` are `kv`, which is required, and `city` and `city sweep`, which only show errors.
+pub(crate) fn start(zones: &Arc<Zones>, tasks: &Tasks) {
+    let city = tasks.check("city", Duration::MAX);
+    tasks.spawn("kv", KV_MAX_SILENCE, |kv, shutdown| {
+        follow(Arc::clone(zones), kv, city, shutdown)
+    });
+    tasks.spawn("city sweep", Duration::MAX, |beat, shutdown| {
+        sweep(Arc::clone(zones), beat, shutdown)
+    });
+}
+
+async fn follow(zones: Arc<Zones>, kv: Heartbeat, city: Heartbeat, shutdown: Shutdown) {
+    let (mut has_read, mut verified_at) = (false, Instant::now());
+    loop {
+        let verify = |follower: &mut Follower| {
+            if verified_at.elapsed() >= VERIFY_EVERY {
+                follower.doubt_chunks();
+                verified_at = Instant::now();
+            }
+        };
+        let outcome = tokio::select! {
+            outcome = zones.refresh(verify) => outcome,
+            never = probe(&zones, &kv) => match never {},
+            () = shutdown.stopped() => return,
+        };
+        match outcome {
+            Ok(current) => {
+                let problem = current.snapshot.problem_text();
+                // The first success makes the check pass for good. A later one would clear the error for a moment.
+                if !std::mem::replace(&mut has_read, true) || problem.is_none() {
+                    city.ok();
+                }
+                if let Some(problem) = problem {
+                    city.failed(problem);
+                }
+                kv.ok();
+            }
+            Err(error) => kv.failed(error),
+        }
+        tokio::select! {
+            () = sleep(KV_CHECK_EVERY) => {}
+            () = zones.wake.notified() => {}
+            () = shutdown.stopped() => return,
+        }
+    }
+}
+
+/// Keeps the check `kv` up to date while a large city is prepared. All gateways do that at once, and must stay ready.
+async fn probe(zones: &Zones, kv: &Heartbeat) -> Infallible {
+    loop {
+        sleep(2 * KV_CHECK_EVERY).await;
+        match zones.kv.read(DISPATCHER_ALIVE).await {
+            Ok(_) => kv.ok(),
+            Err(error) => kv.failed(error),
+        }
+    }
+}
+
+async fn sweep(zones: Arc<Zones>, beat: Heartbeat, shutdown: Shutdown) {
+    beat.ok();
+    let mut sweeper = Sweeper::default();
+    // The version and the time of the last sweep that left nothing to do.
+    let mut clean = None;
+    while shutdown.sleep(SWEEP_EVERY).await {
+        let (version, now) = (zones.current().snapshot.version.clone(), Instant::now());
+        if matches!(&clean, Some((swept, at)) if *swept == version && now.duration_since(*at) < IDLE_SWEEP_EVERY) {
+            continue;
+        }
+        let outcome = tokio::select! {
+            outcome = sweeper.sweep(&zones.kv, now) => outcome,
+            () = shutdown.stopped() => return,
+        };
+        match outcome {
+            Ok(swept) => {
+                clean = (swept.waiting == 0).then_some((version, now));
+                beat.ok();
+            }
+            Err(error) => beat.failed(error),
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! `/zones`: reads, replaces and resets the city.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use city_file::{Options, Report, Source};
+use city_store::{Follower, Status};
+use domain::city::NAME_MAX_CHARS;
+use domain::zones::ZonesConfig;
+use flate2::Compression;
+use http::HeaderMap;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use service::auth::Right;
+use service::http::route::{Route, delete, get, put};
+use service::http::{ApiError, FixedBody, Json, Query, Warnings, body_text, detached, packed};
+use tokio::time::timeout;
+
+use super::replace::{Change, blocking};
+use super::{Current, UPLOADS_MAX, Zones};
+use crate::app::App;
+use crate::asset::Asset;
+use crate::body::BodyLimit;
+use crate::error::api_error;
+
+const CITY_BODY: BodyLimit = BodyLimit {
+    what: "a city",
+    max_bytes: city_file::BYTES_MAX,
+    // Enough for the largest body at 1 Mbit/s.
+    timeout: Duration::from_mins(5),
+};
+
+/// Longest wait for one of the [`UPLOADS_MAX`] places.
+const UPLOAD_WAIT: Duration = Duration::from_secs(10);
+
+/// Clients keep the city, but revalidate it each time.
+const REVALIDATE: &str = "private, no-cache";
+
+const IF_MATCH_DOC: &str =
+    "The `ETag` of `GET /zones`. If the city has changed since, nothing is done and the status is 412";
+
+type Shared = State<Arc<App>>;
+
+/// GeoJSON, geozones in ED-269 or ED-318, or a city as `GET /zones` returns it. Several documents form an array.
+#[derive(JsonSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "only describes the body, which `city_file` parses")]
+enum CityDocuments {
+    One(Map<String, Value>),
+    Several(Vec<Map<String, Value>>),
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct SetQuery {
+    /// Only check the documents, and report what they would change.
+    #[serde(default)]
+    dry_run: bool,
+    /// The name of the city, in place of one that the documents give.
+    #[schemars(length(max = NAME_MAX_CHARS))]
+    name: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct ResetQuery {
+    /// Change nothing, and describe the city in use.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+pub(crate) fn routes() -> [Route<Arc<App>>; 4] {
+    [
+        get("/zones", Right::ReadOne, show)
+            .doc("getZones", "Get the city: its area, grid, chargers and no-fly zones")
+            .header::<String>("If-None-Match", "The `ETag` of an earlier response")
+            .response::<ZonesConfig>(200, "The whole city, compressed if the request accepts gzip")
+            .response_header(200, "ETag", "Changes with the city")
+            .empty(304, "The city has not changed"),
+        put("/zones", Right::Admin, set)
+            .doc("setZones", "Set the city")
+            .description(
+                "What the documents do not have, such as the area, is kept. The body may be compressed with gzip.",
+            )
+            .header::<String>("If-Match", IF_MATCH_DOC)
+            .request::<CityDocuments>()
+            .returns(200, "What was read, and what was ignored")
+            .errors(&[409, 412, 422]),
+        delete("/zones", Right::Admin, reset)
+            .doc("resetZones", "Return to the grid of the gateway's settings")
+            .header::<String>("If-Match", IF_MATCH_DOC)
+            .returns(200, "The city that is in use now")
+            .errors(&[409, 412, 422]),
+        get("/zones/status", Right::View, status).doc(
+            "getZonesStatus",
+            "Get a summary of the city, and what is wrong with the stored one",
+        ),
+    ]
+}
+
+async fn show(State(app): Shared, warnings: Warnings, headers: HeaderMap) -> Result<Response, ApiError> {
+    let (current, body) = detached(async move {
+        let current = app.zones.load().await.map_err(|error| api_error(&error))?;
+        let body = current.body().await?;
+        Ok((current, body))
+    })
+    .await?;
+    if let Some(problem) = current.snapshot.problem_text() {
+        warnings.add(problem);
+    }
+    Ok((Extension(FixedBody), body.respond(&headers, REVALIDATE)).into_response())
+}
+
+impl Current {
+    async fn body(&self) -> Result<Asset, ApiError> {
+        let (city, tag) = (Arc::clone(&self.snapshot.city), self.snapshot.tag.to_string());
+        let write = move || {
+            let text = serde_json::to_string(&city).expect("all keys in a city are strings");
+            Asset::tagged("application/json", text, tag, Compression::fast())
+        };
+        self.body.get_or_try_init(|| blocking(write)).await.cloned()
+    }
+}
+
+async fn status(State(app): Shared) -> Result<Json<Status>, ApiError> {
+    detached(async move {
+        let zones = &app.zones;
+        // `load` fails fast while the KV is down, so requests do not queue for the follower then.
+        let verified = async {
+            zones.load().await?;
+            zones.refresh(Follower::doubt_chunks).await
+        };
+        let current = verified.await.map_err(|error| api_error(&error))?;
+        Ok(Json(zones.status(&current.snapshot)))
+    })
+    .await
+}
+
+async fn set(
+    State(app): Shared,
+    Query(query): Query<SetQuery>,
+    warnings: Warnings,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Report>, ApiError> {
+    warnings.reject_misspelt(&["dry_run"])?;
+    // Rejects other compressions than gzip, which `city_file` unpacks itself.
+    body_text(packed(&headers), &[], CITY_BODY.max_bytes)?;
+    let options = Options {
+        name: query.name,
+        now: app.now(),
+    };
+    let change = Change {
+        is_dry_run: query.dry_run,
+        headers,
+    };
+    detached(async move { upload(&app.zones, &change, body, options).await.map(Json) }).await
+}
+
+async fn upload(zones: &Zones, change: &Change, body: Body, options: Options) -> Result<Report, ApiError> {
+    let Ok(Ok(_place)) = timeout(UPLOAD_WAIT, zones.uploads.acquire()).await else {
+        let detail = format!("{UPLOADS_MAX} other cities are being received; send this one again later");
+        return Err(ApiError::unavailable(detail).retry_after_sec(UPLOAD_WAIT.as_secs()));
+    };
+    let bytes = CITY_BODY.read(body).await?;
+    let source = blocking(move || Source::decode("body", &bytes).map_err(|error| rejection(&error)));
+    let sources = [source.await??];
+    let import = move |current: &ZonesConfig| match city_file::read(&sources, current, &options) {
+        Ok(import) => Ok((import.city, import.report)),
+        Err(error) => Err(rejection(&error)),
+    };
+    zones.replace(change, import).await
+}
+
+fn rejection(error: &city_file::Error) -> ApiError {
+    let detail = error.to_string();
+    if error.is_too_large() {
+        return ApiError::too_large(detail);
+    }
+    if error.is_syntax() {
+        return ApiError::malformed(detail);
+    }
+    match error.field() {
+        Some(field) => ApiError::invalid(detail).with_field(field),
+        None => ApiError::invalid(detail),
+    }
+}
+
+async fn reset(
+    State(app): Shared,
+    Query(query): Query<ResetQuery>,
+    warnings: Warnings,
+    headers: HeaderMap,
+) -> Result<Json<Status>, ApiError> {
+    warnings.reject_misspelt(&["dry_run"])?;
+    let change = Change {
+        is_dry_run: query.dry_run,
+        headers,
+    };
+    detached(async move {
+        let zones = &app.zones;
+        let configured = zones.configured.clone();
+        zones.replace(&change, move |_| Ok((configured.clone(), ()))).await?;
+        Ok(Json(zones.status(&zones.current().snapshot)))
+    })
+    .await
+}

@@ -1,0 +1,195 @@
+//! `/zones`: a city of one's own, and a stored one that cannot be used.
+
+use std::f64::consts::TAU;
+use std::io::{Read, Write};
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use kv_client::testing::{Call, FakeKv, Fault};
+use reqwest::RequestBuilder;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::world::{World, answer};
+
+fn feature(kind: &str, geometry: &Value) -> Value {
+    json!({"type": "Feature", "properties": {"kind": kind, "name": kind}, "geometry": geometry})
+}
+
+fn circle(lon: f64, lat: f64, radius: f64, corners: u32) -> Value {
+    let corner = |index: u32| {
+        let (sin, cos) = (TAU * f64::from(index % corners) / f64::from(corners)).sin_cos();
+        [lon + radius * cos, lat + radius * sin]
+    };
+    json!({"type": "Polygon", "coordinates": [(0..=corners).map(corner).collect::<Vec<_>>()]})
+}
+
+fn area(corners: u32) -> Value {
+    feature("area", &circle(7.44, 46.95, 0.05, corners))
+}
+
+fn charger() -> Value {
+    feature("charger", &json!({"type": "Point", "coordinates": [7.42, 46.95]}))
+}
+
+fn zone() -> Value {
+    feature("no_fly", &circle(7.45, 46.96, 0.004, 12))
+}
+
+fn put(world: &World, query: &str, body: &Value) -> RequestBuilder {
+    world
+        .client
+        .put(world.url(&format!("/zones{query}")))
+        .body(body.to_string())
+}
+
+async fn send(request: RequestBuilder) -> (u16, Value) {
+    answer(request.send().await.unwrap()).await
+}
+
+async fn set_bern(world: &World, corners: u32) {
+    let (status, report) = send(put(world, "?name=Bern", &json!([area(corners), charger(), zone()]))).await;
+    assert_eq!((status, &report["no_fly_zones"]), (200, &json!(1)), "{report}");
+}
+
+fn order_in_bern() -> Value {
+    json!({"origin": {"lat": 46.94, "lon": 7.43}, "destination": {"lat": 46.93, "lon": 7.45}, "weight": 1})
+}
+
+#[tokio::test]
+async fn a_large_city_is_stored_served_whole_and_reset() {
+    let world = World::with_gateways(2).await;
+    let rome = world.get("/zones").await.1;
+    let mut packer = GzEncoder::new(Vec::new(), Compression::fast());
+    let files = json!([area(8_000), charger(), zone()]).to_string();
+    packer.write_all(files.as_bytes()).unwrap();
+    let request = put(&world, "?name=Bern", &Value::Null).header("content-encoding", "gzip");
+    let (status, report) = send(request.body(packer.finish().unwrap())).await;
+    assert_eq!((status, &report["name"]), (200, &json!("Bern")), "{report}");
+    let head = world.kv.value("zones_config").unwrap();
+    assert!(head.to_string().len() < 4_000 && head["chunks"].is_object(), "{head}");
+
+    // The other gateway places the very next order in the new city.
+    let request = world.client.post(format!("{}/deliveries", world.urls[1]));
+    let (status, order) = send(request.body(order_in_bern().to_string())).await;
+    assert!(status == 201 && order["origin_zone"].is_string(), "{order}");
+
+    let zones = |gateway: usize| world.client.get(format!("{}/zones", world.urls[gateway]));
+    let packed = zones(0).header("accept-encoding", "gzip").send().await.unwrap();
+    let mut text = String::new();
+    GzDecoder::new(&*packed.bytes().await.unwrap())
+        .read_to_string(&mut text)
+        .unwrap();
+    let plain = zones(0).send().await.unwrap();
+    let tag = plain.headers()["etag"].clone();
+    assert!(plain.text().await.unwrap() == text);
+    let city: Value = serde_json::from_str(&text).unwrap();
+    assert!(city["area"][0]["vertices"][7_000].is_object() && city.get("chunks").is_none());
+    let revalidate = async || zones(1).header("if-none-match", &tag).send().await.unwrap().status();
+    assert_eq!(revalidate().await, 304);
+
+    assert_eq!(world.delete("/zones?dry_run=true").await.1["name"], "Bern");
+    assert_eq!(world.delete("/zones").await.1["is_default"], true);
+    assert_eq!(revalidate().await, 200);
+    assert_eq!(world.kv.value("zones_config"), Some(rome));
+}
+
+#[tokio::test]
+async fn a_bad_file_a_dry_run_and_a_failed_condition_change_nothing() {
+    let world = World::start().await;
+    let version = || world.kv.with(|store| store.version("zones_config"));
+    let (before, good) = (version(), json!([area(20), charger()]));
+    let line = feature(
+        "no_fly",
+        &json!({"type": "Polygon", "coordinates": [[[7.4, 46.9], [7.5, 46.9]]]}),
+    );
+    for (request, expected) in [
+        (put(&world, "?dry_run=true", &good), 200),
+        (put(&world, "?dryrun=true", &good), 400),
+        (put(&world, "?dry_run=perhaps", &good), 422),
+        (put(&world, "", &json!([area(20), line])), 422),
+        (put(&world, "", &good).body("{\"type\":"), 400),
+        (put(&world, "", &good).header("content-encoding", "br"), 415),
+        (put(&world, "", &good).header("if-match", "\"other\""), 412),
+    ] {
+        let (status, body) = send(request).await;
+        assert_eq!((status, version()), (expected, before.clone()), "{body}");
+    }
+    let tag = world.client.get(world.url("/zones")).send().await.unwrap().headers()["etag"].clone();
+    assert_eq!(send(put(&world, "", &good).header("if-match", tag)).await.0, 200);
+}
+
+#[tokio::test]
+async fn a_body_past_the_limit_is_rejected_before_it_is_sent() {
+    let world = World::start().await;
+    let host = world.urls[0].trim_start_matches("http://");
+    let mut socket = TcpStream::connect(host).await.unwrap();
+    let length = city_file::BYTES_MAX + 1;
+    let head = format!("PUT /zones HTTP/1.1\r\nHost: {host}\r\nContent-Length: {length}\r\n\r\n");
+    socket.write_all(head.as_bytes()).await.unwrap();
+    let mut status = [0; 12];
+    socket.read_exact(&mut status).await.unwrap();
+    assert_eq!(&status, b"HTTP/1.1 413");
+}
+
+#[tokio::test]
+async fn a_partial_update_keeps_one_that_overtakes_it() {
+    let world = World::start().await;
+    assert_eq!(send(put(&world, "", &json!([area(20), charger()]))).await.0, 200);
+    let mut renamed = world.kv.value("zones_config").unwrap();
+    renamed["name"] = json!("Berne");
+    world.kv.before_next(Call::Cas, move |store| {
+        store.set("zones_config", &renamed);
+    });
+    assert_eq!(send(put(&world, "", &zone())).await.0, 200);
+    let city = world.get("/zones").await.1;
+    assert!(city["name"] == "Berne" && city["no_fly"][0].is_object(), "{city}");
+}
+
+#[tokio::test]
+async fn an_unusable_value_is_left_alone_and_reported_also_after_a_restart() {
+    let world = World::start().await;
+    set_bern(&world, 8_000).await;
+    let bern = world.get("/zones").await.1;
+    let mut broken = world.kv.value("zones_config").unwrap();
+    broken["rows"] = json!("many");
+    world.kv.set("zones_config", &broken);
+    assert!(world.get("/zones").await.1 == bern);
+
+    let world = World::on(world.stop().await, 1, &[]).await;
+    let (status, ready) = world.get("/ready").await;
+    let problem = world.get("/zones/status").await.1["problem"].clone();
+    assert!(problem.as_str().unwrap().contains("rows: invalid type"), "{problem}");
+    assert_eq!((status, &ready["checks"]["city"]["error"]), (200, &problem));
+    assert!(world.get("/zones").await.1 == bern);
+    assert_eq!(world.kv.value("zones_config"), Some(broken));
+
+    world.kv.with(|store| store.remove("zones_config"));
+    let is_well = async || world.get("/ready").await.1["checks"]["city"]["error"].is_null();
+    world.until("the problem has ended", is_well).await;
+    assert_eq!(world.get("/zones/status").await.1["is_default"], true);
+}
+
+#[tokio::test]
+async fn without_a_good_city_the_settings_count_for_every_program() {
+    let world = World::prepared(&["--grid-rows", "3"], |kv| kv.set("zones_config", &json!({}))).await;
+    assert_eq!(world.get("/zones").await.1["rows"], 3);
+    assert_eq!(world.kv.value("zones_fallback").unwrap()["rows"], 3);
+    assert_eq!(world.kv.value("zones_config"), Some(json!({})));
+    set_bern(&world, 20).await;
+    assert!(world.get("/zones/status").await.1.get("problem").is_none());
+}
+
+#[tokio::test]
+async fn no_order_is_judged_by_the_settings_before_the_city_is_read() {
+    let world = World::start().await;
+    set_bern(&world, 20).await;
+    let kv: FakeKv = world.stop().await;
+    kv.fail_next(Call::Get, 1_000, Fault::Unavailable);
+    let mut world = World::on(kv, 0, &[]).await;
+    world.add_gateway().await;
+    let (status, body) = world.post_text(order_in_bern().to_string()).await;
+    assert!(status == 503 && body.get("outcome").is_none(), "{body}");
+}
