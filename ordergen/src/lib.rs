@@ -11,15 +11,17 @@
 //! Modules:
 //!
 //! - [`config`](Config): settings. `plan`: what is due when, from `schedule` (the cycle) or `replay` (a file).
-//!   `orders`: random orders.
+//!   `orders`: random orders, at `places` of the `city`.
 //! - `deliver`: attempts and pauses. `report`: counters. `figures`: percentiles. `progress`: the progress bar.
 //! - `survey`: checks the stored orders at the end. `outcome`: the summary.
 
+mod city;
 mod config;
 mod deliver;
 mod figures;
 mod orders;
 mod outcome;
+mod places;
 mod plan;
 mod progress;
 mod replay;
@@ -38,6 +40,7 @@ use service::{Running, Shutdown};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::city::CityReader;
 use crate::deliver::{OrderSender, Outcome, SubmitResult};
 use crate::figures::Times;
 use crate::plan::Plan;
@@ -118,12 +121,21 @@ pub async fn generate(config: &Config, shutdown: Shutdown, pauses: Pauses) -> an
 /// Like [`run`]. Also if orders are to be tracked or verified and the list of deliveries cannot be read.
 pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> anyhow::Result<Report> {
     config.validate()?;
-    let plan = Plan::new(config)?;
+    let mut plan = Plan::new(config)?;
     let options = Options {
         max_idle_connections: config.concurrency,
         ..Options::new(CONNECT_TIMEOUT, REQUEST_TIMEOUT).with_redirects()
     };
     let client = Client::new(&config.credentials()?, options);
+    // Dropping the set ends its task.
+    let mut following = JoinSet::new();
+    if config.replay.is_none() {
+        let url = format!("{}/zones", config.lb_url.as_str().trim_end_matches('/'));
+        let (mut reader, city) = CityReader::new(client.clone(), url);
+        reader.begin(pauses, &shutdown).await;
+        plan.follow(city);
+        following.spawn(reader.follow());
+    }
     let sender = Arc::new(OrderSender {
         client,
         url: deliveries_url(&config.lb_url)?,

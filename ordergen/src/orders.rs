@@ -1,14 +1,18 @@
 //! Random orders: both places lie in the served area and outside no-fly zones, and the weight lies between the limits.
 
-use domain::geo::Point;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use domain::no_fly::NoFly;
 use domain::order::NewOrder;
-use domain::zones::ROME;
+use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, ZonesConfig};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// Most attempts to draw a place outside the no-fly zones.
-const DRAWS_MAX: u32 = 10_000;
+use crate::places::Places;
+
+/// The zones in force are determined again after this many seconds.
+const IN_FORCE_SEC: f64 = 1.0;
 
 /// Creates orders. Two generators of the same build with the same seed create the same orders.
 #[derive(Debug)]
@@ -17,16 +21,22 @@ pub(crate) struct Orders {
     weight_min_kg: f64,
     weight_max_kg: f64,
     no_fly: NoFly,
+    city: Arc<ZonesConfig>,
+    /// The city with the zones that were in force at that time, Unix seconds.
+    in_force: Option<(f64, ZonesConfig)>,
 }
 
 impl Orders {
     /// Without a seed every run has its own sequence.
     pub(crate) fn new(seed: Option<u64>, weight_min_kg: f64, weight_max_kg: f64) -> Self {
+        let rome = ZonesConfig::rome(DEFAULT_GRID_ROWS, DEFAULT_GRID_COLS);
         Self {
             rng: seed.map_or_else(rand::make_rng, StdRng::seed_from_u64),
             weight_min_kg,
             weight_max_kg,
             no_fly: NoFly::default(),
+            city: Arc::new(rome.expect("the default grid is within the limits")),
+            in_force: None,
         }
     }
 
@@ -35,22 +45,24 @@ impl Orders {
         Self { no_fly, ..self }
     }
 
-    fn place(&mut self) -> Point {
-        let mut draw = || {
-            Point::new(
-                self.rng.random_range(ROME.lat_min..=ROME.lat_max),
-                self.rng.random_range(ROME.lon_min..=ROME.lon_max),
-            )
-        };
-        let outside = (0..DRAWS_MAX)
-            .map(|_| draw())
-            .find(|at| self.no_fly.zone_of(*at).is_none());
-        // No-fly zones cover almost the whole area. Fall back to the centre, which the gateway will most likely refuse.
-        outside.unwrap_or(ROME.center())
+    /// From now on orders are for this city.
+    pub(crate) fn move_to(&mut self, city: Arc<ZonesConfig>) {
+        self.city = city;
+        self.in_force = None;
     }
 
     pub(crate) fn order(&mut self) -> NewOrder {
-        let (origin, destination) = (self.place(), self.place());
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs_f64();
+        self.in_force.take_if(|(since, _)| (now - *since).abs() >= IN_FORCE_SEC);
+        let (_, city) = self.in_force.get_or_insert_with(|| (now, self.city.in_force(now)));
+        let places = Places {
+            city,
+            no_fly: &self.no_fly,
+        };
+        let (origin, destination) = places.trip(&mut self.rng);
         let weight_kg = self.rng.random_range(self.weight_min_kg..=self.weight_max_kg);
         // Weights are rounded to 10 g, which is enough on a map. Rounding must not exceed the limits.
         let weight = ((weight_kg * 100.0).round() / 100.0).clamp(self.weight_min_kg, self.weight_max_kg);
@@ -75,6 +87,7 @@ pub(crate) fn idempotency_key() -> String {
 mod tests {
     use std::collections::HashSet;
 
+    use domain::zones::ROME;
     use proptest::prelude::{ProptestConfig, any};
     use proptest::{prop_assert, prop_assert_eq, proptest};
 

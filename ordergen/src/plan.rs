@@ -8,6 +8,7 @@ use std::time::Duration;
 use domain::order::NewOrder;
 use order_file::Notes;
 
+use crate::city::KnownCity;
 use crate::config::Config;
 use crate::orders::{Orders, idempotency_key};
 use crate::replay::{self, RecordedOrder};
@@ -38,6 +39,7 @@ enum OrderSource {
 pub(crate) struct Plan {
     timing: Timing,
     source: OrderSource,
+    city: Option<KnownCity>,
     until: Option<Duration>,
     /// The duration ended before the orders did.
     is_cut: bool,
@@ -78,6 +80,7 @@ impl Plan {
         Ok(Self {
             timing,
             source,
+            city: None,
             until,
             is_cut: false,
             len,
@@ -118,10 +121,21 @@ impl Plan {
         Some(step)
     }
 
+    /// Makes random orders follow `city`.
+    pub(crate) fn follow(&mut self, city: KnownCity) {
+        self.city = Some(city);
+    }
+
     /// The order of the step that is due, with its key.
     pub(crate) fn order(&mut self) -> Option<(NewOrder, String)> {
         match &mut self.source {
-            OrderSource::Random(orders) => Some((orders.order(), idempotency_key())),
+            OrderSource::Random(orders) => {
+                let changed = self.city.as_mut().filter(|city| city.has_changed().unwrap_or(false));
+                if let Some(city) = changed.and_then(|city| city.borrow_and_update().clone()) {
+                    orders.move_to(city);
+                }
+                Some((orders.order(), idempotency_key()))
+            }
             OrderSource::Recorded(rest) => {
                 let recorded = rest.next()?;
                 Some((recorded.order, recorded.key.unwrap_or_else(idempotency_key)))

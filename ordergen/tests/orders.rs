@@ -10,8 +10,10 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
+use axum::routing::{get, post};
+use domain::geo::Bounds;
 use domain::order::NewOrder;
+use domain::zones::ZonesConfig;
 use ordergen::{Config, Pauses, Summary, generate};
 use service::Shutdown;
 use service::settings::try_parse_from;
@@ -25,6 +27,14 @@ type Book = Arc<Mutex<HashMap<String, (NewOrder, usize)>>>;
 /// Serves `POST /deliveries`. It stores every order once per key and answers with `answer`, which gets the number of
 /// the attempt (from 1).
 async fn server<F>(answer: F) -> (SocketAddr, Book)
+where
+    F: Fn(usize) -> Response + Clone + Send + Sync + 'static,
+{
+    server_with(Router::new(), answer).await
+}
+
+/// The same with further routes.
+async fn server_with<F>(router: Router, answer: F) -> (SocketAddr, Book)
 where
     F: Fn(usize) -> Response + Clone + Send + Sync + 'static,
 {
@@ -44,7 +54,7 @@ where
     });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
-    tokio::spawn(async move { axum::serve(listener, Router::new().route("/deliveries", route)).await });
+    tokio::spawn(async move { axum::serve(listener, router.route("/deliveries", route)).await });
     (addr, book)
 }
 
@@ -74,6 +84,30 @@ async fn run(config: &Config) -> Summary {
         .await
         .unwrap()
         .unwrap()
+}
+
+#[tokio::test]
+async fn the_first_order_is_already_for_the_city_of_the_system() {
+    let bern = Bounds {
+        lat_min: 46.9,
+        lat_max: 47.0,
+        lon_min: 7.35,
+        lon_max: 7.55,
+    };
+    let reads = Arc::new(Mutex::new(0));
+    let zones = get(move || async move {
+        let mut reads = reads.lock().unwrap();
+        *reads += 1;
+        if *reads == 1 {
+            return StatusCode::SERVICE_UNAVAILABLE.into_response();
+        }
+        axum::Json(ZonesConfig::build(bern, 2, 2).unwrap()).into_response()
+    });
+    let router = Router::new().route("/zones", zones);
+    let (addr, book) = server_with(router, |_| StatusCode::CREATED.into_response()).await;
+    assert_eq!(run(&config(addr, &["--total", "10"])).await.accepted, 10);
+    let is_in_bern = |(order, _): &(NewOrder, usize)| bern.contains(order.origin) && bern.contains(order.destination);
+    assert!(book.lock().unwrap().values().all(is_in_bern));
 }
 
 #[tokio::test]
