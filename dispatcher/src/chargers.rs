@@ -1,12 +1,12 @@
 //! A forecast of the queues at the charge points: when each drone will be charged, and where another one would be charged soonest.
 //!
 //! Drones are served by the rules of [`domain::chargers`]. Drones still under way are served in order of arrival (list scheduling). With
-//! `CHARGER_SLOTS=0` no drone waits. The forecast reserves nothing, and each round makes a new one.
+//! unlimited slots no drone waits. The forecast reserves nothing, and each round makes a new one.
 
 use std::collections::HashMap;
 
 use domain::chargers::{by_turn, can_wait};
-use domain::drone::{Drone, DroneStatus};
+use domain::drone::Drone;
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
 
@@ -17,35 +17,76 @@ use crate::rules::Rules;
 pub struct Chargers<'a> {
     zones: &'a ZonesConfig,
     rules: &'a Rules,
-    /// For each zone, when each of its slots is free. Empty if slots are unlimited.
-    free_at: Vec<Vec<f64>>,
-    /// For each zone, how many drones charge there or were sent there, including those that can wait. Empty if slots are unlimited.
-    sent: Vec<usize>,
+    /// The queue of each charge point. Empty if all slots are unlimited.
+    queues: Vec<Queue>,
     /// When each charging drone will reach `FULL_AFTER`. Empty if slots are unlimited.
     charged_at: HashMap<&'a str, f64>,
+}
+
+/// The forecast for one charge point.
+#[derive(Debug)]
+struct Queue {
+    /// How many drones charge at a time.
+    slots: usize,
+    /// When each booked slot is free again.
+    free_at: Vec<f64>,
+    /// How many drones charge there or were sent there, including those that can wait.
+    sent: usize,
+}
+
+impl Queue {
+    /// `slots` of 0 means any number.
+    fn new(slots: u32) -> Self {
+        Self {
+            slots: if slots == 0 { usize::MAX } else { slots as usize },
+            free_at: Vec::new(),
+            sent: 0,
+        }
+    }
+
+    fn wait_min(&self, arrival_min: f64) -> f64 {
+        if self.free_at.len() < self.slots {
+            return 0.0;
+        }
+        let first = self.free_at.iter().copied().fold(f64::INFINITY, f64::min);
+        (first - arrival_min).max(0.0)
+    }
+
+    /// Books the slot that is free first. Returns when the drone will be charged.
+    fn book(&mut self, arrival_min: f64, charging_min: f64) -> f64 {
+        self.sent += 1;
+        let is_full = self.free_at.len() >= self.slots;
+        let slots = is_full.then_some(&mut self.free_at);
+        if let Some(first) = slots.and_then(|slots| slots.iter_mut().min_by(|a, b| a.total_cmp(b))) {
+            *first = first.max(arrival_min) + charging_min;
+            return *first;
+        }
+        self.free_at.push(arrival_min + charging_min);
+        arrival_min + charging_min
+    }
 }
 
 impl<'a> Chargers<'a> {
     /// Forecasts the queues from the drones that charge or are on their way to a charge point.
     #[must_use]
     pub fn new(drones: &[&'a Drone], zones: &'a ZonesConfig, rules: &'a Rules) -> Self {
-        let slots = if rules.charger_slots == 0 { 0 } else { zones.zones.len() };
+        let default = u32::try_from(rules.charger_slots).unwrap_or(u32::MAX);
         let mut chargers = Self {
             zones,
             rules,
-            free_at: vec![vec![0.0; rules.charger_slots]; slots],
-            sent: vec![0; slots],
+            queues: Vec::new(),
             charged_at: HashMap::new(),
         };
-        if slots > 0 {
+        if zones.has_queues(default) {
+            let slots = (0..zones.charge_points().len()).map(|index| zones.slots_at(index, default));
+            chargers.queues = slots.map(Queue::new).collect();
             chargers.play(drones);
         }
         chargers
     }
 
     fn play(&mut self, drones: &[&'a Drone]) {
-        let is_sent = |drone: &Drone| matches!(drone.status, DroneStatus::Charging | DroneStatus::Retiring);
-        let mut coming: Vec<(&Drone, Point, f64)> = (drones.iter().filter(|drone| is_sent(drone)))
+        let mut coming: Vec<(&Drone, Point, f64)> = (drones.iter().filter(|drone| drone.is_sent_to_charge()))
             .map(|&drone| {
                 let at = drone.charge_target(self.zones);
                 (drone, at, self.flight_min(drone, at))
@@ -57,9 +98,11 @@ impl<'a> Chargers<'a> {
             (a_min.total_cmp(b_min)).then_with(|| by_turn((a, since(a)), (b, since(b))))
         });
         for (drone, at, arrival_min) in coming {
-            // It leaves its slot to drones that need the charge.
-            if can_wait(drone) {
-                self.note_sent(at);
+            // It leaves its slot to drones that need the charge, or never arrives.
+            if can_wait(drone) || arrival_min.is_infinite() {
+                if let Some(queue) = self.queue_mut(at) {
+                    queue.sent += 1;
+                }
                 continue;
             }
             let arriving_pct = self.left_pct(drone, at);
@@ -82,26 +125,29 @@ impl<'a> Chargers<'a> {
     /// How long a drone waits at the charge point `at` if it arrives in `arrival_min`.
     #[must_use]
     pub fn wait_min(&self, at: Point, arrival_min: f64) -> f64 {
-        let slots = self.zones.nearest_zone(at).and_then(|(zone, _)| self.free_at.get(zone));
-        let first = slots.and_then(|slots| slots.iter().copied().reduce(f64::min));
-        first.map_or(0.0, |free_at| (free_at - arrival_min).max(0.0))
+        let queue = self.index_of(at).and_then(|index| self.queues.get(index));
+        queue.map_or(0.0, |queue| queue.wait_min(arrival_min))
     }
 
     /// Picks the reachable charge point where `drone` is charged soonest, and adds the drone to its queue. Returns `None` if that is the
     /// nearest charge point.
     pub fn send(&mut self, drone: &Drone) -> Option<Point> {
         let (nearest, _) = self.zones.nearest_charge(drone.pos)?;
-        if self.free_at.is_empty() {
+        if self.queues.is_empty() {
             return None;
         }
         let ready_min = |at: Point| {
             let arrival_min = self.flight_min(drone, at);
             arrival_min + self.wait_min(at, arrival_min) + self.charging_min(self.left_pct(drone, at))
         };
-        let charges = self.zones.zones.iter().map(|zone| zone.charge);
-        let others = charges.filter(|charge| *charge != nearest && reaches(drone, *charge, self.zones, self.rules));
+        let km_per_min = self.rules.pace.km_per_min(drone.kind);
         let mut best = (nearest, ready_min(nearest));
-        for charge in others {
+        for charge in self.zones.charge_points().filter(|charge| *charge != nearest) {
+            // The straight flight is a cheap lower bound.
+            let may_win = drone.pos.is_at_charge(charge) || drone.pos.distance_km(charge) / km_per_min < best.1;
+            if !may_win || !keeps_margin(drone, charge, self.zones, self.rules) {
+                continue;
+            }
             let ready = ready_min(charge);
             if ready < best.1 {
                 best = (charge, ready);
@@ -118,34 +164,34 @@ impl<'a> Chargers<'a> {
 
     /// Whether the nearest charge point has a spare slot for `drone` to top up. If so, the slot counts as taken from now on.
     pub fn spare(&mut self, drone: &Drone) -> bool {
-        let Some((zone, _)) = self.zones.nearest_zone(drone.pos) else {
-            return false;
-        };
-        let Some(sent) = self.sent.get_mut(zone) else {
+        let Some(queue) = self.queue_mut(drone.pos) else {
             return true;
         };
-        let has_room = *sent < self.rules.charger_slots;
-        *sent += usize::from(has_room);
+        let has_room = queue.sent < queue.slots;
+        queue.sent += usize::from(has_room);
         has_room
     }
 
-    fn note_sent(&mut self, at: Point) {
-        let zone = self.zones.nearest_zone(at).map(|(zone, _)| zone);
-        if let Some(sent) = zone.and_then(|zone| self.sent.get_mut(zone)) {
-            *sent += 1;
+    /// The queue that a drone at `at` joins; `None` if there are no queues.
+    fn index_of(&self, at: Point) -> Option<usize> {
+        if self.queues.is_empty() {
+            return None;
         }
+        let exact = self.zones.charge_points().position(|charge| charge == at);
+        exact.or_else(|| self.zones.nearest_zone(at).map(|(index, _)| index))
     }
 
-    /// Books the slot that is free first. Returns when the drone will be charged.
+    fn queue_mut(&mut self, at: Point) -> Option<&mut Queue> {
+        let index = self.index_of(at)?;
+        self.queues.get_mut(index)
+    }
+
+    /// Returns when the drone will be charged.
     fn book(&mut self, at: Point, arrival_min: f64, battery_pct: f64) -> f64 {
-        self.note_sent(at);
         let charging_min = self.charging_min(battery_pct);
-        let zone = self.zones.nearest_zone(at).map(|(zone, _)| zone);
-        let slots = zone.and_then(|zone| self.free_at.get_mut(zone));
-        let first = slots.and_then(|slots| slots.iter_mut().min_by(|a, b| a.total_cmp(b)));
-        first.map_or(arrival_min + charging_min, |free_at| {
-            *free_at = free_at.max(arrival_min) + charging_min;
-            *free_at
+        let queue = self.queue_mut(at);
+        queue.map_or(arrival_min + charging_min, |queue| {
+            queue.book(arrival_min, charging_min)
         })
     }
 
@@ -172,13 +218,20 @@ impl<'a> Chargers<'a> {
     }
 }
 
-/// Whether `drone` can reach `charge` and keep the safety margin. The nearest charge point always counts as reachable, because the drone
-/// has no better choice.
+/// Whether `drone` may be sent to `charge`: it keeps the safety margin, or it just gets there and has no nearer choice.
 #[must_use]
 pub fn reaches(drone: &Drone, charge: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
-    let nearest = zones.nearest_charge(drone.pos);
-    nearest.is_some_and(|(nearest, _)| nearest == charge)
-        || rules.energy.feasible(drone.battery, zones.way_km(drone.pos, charge))
+    let is_nearest = || {
+        zones
+            .nearest_charge(drone.pos)
+            .is_some_and(|(nearest, _)| nearest == charge)
+    };
+    keeps_margin(drone, charge, zones, rules) || (rules.energy.gets_to(drone, charge, zones) && is_nearest())
+}
+
+fn keeps_margin(drone: &Drone, charge: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
+    let is_enough = |km: f64| rules.energy.feasible(drone.battery, km);
+    is_enough(drone.pos.distance_km(charge)) && is_enough(zones.km_to_charge(drone.pos, charge))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@
 //! **Topping up.** A drone below `TOP_UP_BELOW` that no order needs charges where a slot is free. Policies treat it as an idle one, and it leaves its
 //! slot to drones that must charge.
 
+use std::cell::LazyCell;
 use std::collections::{HashMap, HashSet};
 
 use domain::delivery::Delivery;
@@ -33,6 +34,9 @@ use crate::rules::Rules;
 
 /// Most unserved orders that get a helper per round. The limit is about as many as could be flown within minutes.
 const HELPED_MAX: usize = 100;
+
+/// Most charge points that are considered as the start of an order's flight: those nearest to its origin.
+const STARTS_MAX: usize = 64;
 
 /// Why a drone charges: its battery is critical.
 const CRITICAL: &str = "critical battery";
@@ -146,6 +150,10 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
 pub fn is_within_reach(change: &Change, drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> bool {
     match change {
         Change::Charge { at: Some(at) } | Change::Divert { at } => reaches(drone, *at, zones, rules),
+        Change::Charge { at: None } | Change::TopUp | Change::Retire | Change::Wake | Change::Unstrand => {
+            matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost) || !rules.energy.strands(drone, zones)
+        }
+        Change::Strand => rules.energy.strands(drone, zones),
         Change::Resume { destination, .. } => can_carry_on(drone, *destination, zones, rules),
         _ => true,
     }
@@ -222,6 +230,7 @@ fn find_helpers<'a>(
                 .energy
                 .can_fly_from(charge, order.origin, order.destination, snapshot.zones)
         };
+        let starts: Starts<_> = LazyCell::new(|| starts(order, snapshot.zones, can_from));
         let kind = order.drone_type();
         let can_help = |&&(drone, target): &&(&Drone, Point)| {
             rules.carries(drone.kind, kind) && !wanted_pct.contains_key(drone.id.as_str()) && can_from(target)
@@ -240,7 +249,7 @@ fn find_helpers<'a>(
             let id = drone.id.as_str();
             !wanted_pct.contains_key(id) && promised.get(id).is_none_or(|older| *older > order.id.as_str())
         };
-        if let Some((index, charge)) = divertible(snapshot, order, rules, charging, may_leave, can_from) {
+        if let Some((index, charge)) = divertible(snapshot, order, rules, charging, may_leave, &starts) {
             let (drone, target) = &mut charging[index];
             *target = charge;
             changes.push(change(
@@ -251,7 +260,7 @@ fn find_helpers<'a>(
             wanted_pct.insert(drone.id.as_str(), FULL_PCT);
             continue;
         }
-        let Some((index, charge)) = best_suited(snapshot, order, rules, chargers, free, can_from) else {
+        let Some((index, charge)) = best_suited(snapshot, order, rules, chargers, free, &starts) else {
             let is_under_way = charging.iter().any(|(drone, _)| rules.carries(drone.kind, kind));
             if let Some(index) = stopover(snapshot, order, rules, free).filter(|_| !is_under_way) {
                 let drone = free.swap_remove(index);
@@ -278,6 +287,33 @@ fn find_helpers<'a>(
     wanted_pct
 }
 
+/// A charge point from which a full drone can fly an order.
+struct Start {
+    charge: Point,
+    /// The mission from there.
+    km: f64,
+}
+
+/// The starts of an order, computed when the first drone needs them.
+type Starts<F> = LazyCell<Vec<Start>, F>;
+
+fn starts(order: &Delivery, zones: &ZonesConfig, can_from: impl Fn(Point) -> bool) -> Vec<Start> {
+    let mut charges: Vec<Point> = zones.charge_points().filter(|at| !zones.no_fly.closes(*at)).collect();
+    if charges.len() > STARTS_MAX {
+        charges.sort_by(|a, b| a.distance_km(order.origin).total_cmp(&b.distance_km(order.origin)));
+        charges.truncate(STARTS_MAX);
+    }
+    let start = |charge: Point| Start {
+        charge,
+        km: mission_km(charge, order.origin, order.destination, zones),
+    };
+    charges
+        .into_iter()
+        .filter(|charge| can_from(*charge))
+        .map(start)
+        .collect()
+}
+
 /// Picks the free drone that needs the least charging to fly `order`, and its charge point. Returns `None` if battery is not the obstacle,
 /// or if some free drone is merely too far away: the distance limit expires soon.
 fn best_suited(
@@ -286,7 +322,7 @@ fn best_suited(
     rules: &Rules,
     chargers: &Chargers<'_>,
     free: &[&Drone],
-    can_from: impl Fn(Point) -> bool,
+    starts: &Starts<impl FnOnce() -> Vec<Start>>,
 ) -> Option<(usize, Point)> {
     let mut best: Option<(DroneType, bool, f64, usize, Point)> = None;
     for (index, drone) in free.iter().enumerate() {
@@ -296,16 +332,10 @@ fn best_suited(
             _ => continue,
         }
         let could_fly_others = must_charge(drone, rules).is_none();
-        for charge in snapshot
-            .zones
-            .zones
-            .iter()
-            .map(|zone| zone.charge)
-            .filter(|charge| can_from(*charge) && reaches(drone, *charge, snapshot.zones, rules))
-        {
+        let is_reached = |start: &&Start| reaches(drone, start.charge, snapshot.zones, rules);
+        for &Start { charge, km } in starts.iter().filter(is_reached) {
             let flight_km = snapshot.zones.way_km(drone.pos, charge);
             let flight_pct = flight_km * rules.energy.battery_per_km;
-            let km = mission_km(charge, order.origin, order.destination, snapshot.zones);
             let arrival_min = flight_km / rules.pace.km_per_min(drone.kind);
             // The cost is the battery to gain. The flight counts twice because it also takes time, and so does the wait for a slot.
             let waiting_pct = rules.pace.charged_pct(chargers.wait_min(charge, arrival_min));
@@ -327,7 +357,7 @@ fn divertible(
     rules: &Rules,
     charging: &[(&Drone, Point)],
     may_leave: impl Fn(&Drone) -> bool,
-    can_from: impl Fn(Point) -> bool,
+    starts: &Starts<impl FnOnce() -> Vec<Start>>,
 ) -> Option<(usize, Point)> {
     let mut best: Option<(DroneType, f64, usize, Point)> = None;
     for (index, (drone, _)) in charging.iter().enumerate() {
@@ -336,11 +366,17 @@ fn divertible(
         if !is_useful {
             continue;
         }
-        let charges = snapshot.zones.zones.iter().map(|zone| zone.charge);
-        for charge in charges.filter(|charge| can_from(*charge)) {
+        for &Start { charge, .. } in starts.iter() {
+            let is_better = |km: f64| {
+                rules.energy.feasible(drone.battery, km)
+                    && best.is_none_or(|(kind, least, ..)| (drone.kind, km) < (kind, least))
+            };
+            // No way is shorter than the straight line, which is cheaper to compute.
+            if !is_better(drone.pos.distance_km(charge)) {
+                continue;
+            }
             let km = snapshot.zones.way_km(drone.pos, charge);
-            let suits = (drone.kind, km);
-            if rules.energy.feasible(drone.battery, km) && best.is_none_or(|(kind, least, ..)| suits < (kind, least)) {
+            if is_better(km) {
                 best = Some((drone.kind, km, index, charge));
             }
         }

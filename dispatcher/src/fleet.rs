@@ -70,6 +70,15 @@ pub enum Change {
     },
     /// lost → idle.
     Found,
+    /// Mark it as stranded, and end its flight to a charge point.
+    Strand,
+    /// Remove that mark.
+    Unstrand,
+    /// Name the charge point of a drone that was sent to charge.
+    Aim {
+        /// The charge point.
+        at: Point,
+    },
     /// Make a self-contradicting record consistent.
     Mend,
 }
@@ -91,6 +100,9 @@ impl Change {
             Self::Resume { .. } => "resume",
             Self::Lose { .. } => "lose",
             Self::Found => "found",
+            Self::Strand => "strand",
+            Self::Unstrand => "unstrand",
+            Self::Aim { .. } => "aim",
             Self::Mend => "mend",
         }
     }
@@ -113,6 +125,9 @@ impl Change {
             Self::Resume { delivery_id, .. } => drone.resume(delivery_id).map(Some),
             Self::Lose { last } => drone.lose(last).map(Some),
             Self::Found => drone.found().map(Some),
+            Self::Strand => Ok(Some(drone.with_stranded(true))),
+            Self::Unstrand => Ok(Some(drone.with_stranded(false))),
+            Self::Aim { at } => Ok(drone.aimed_at(*at)),
             Self::Mend => Ok(drone.mended()),
         }
     }
@@ -122,7 +137,7 @@ impl Change {
     pub const fn frees(&self) -> bool {
         matches!(
             self,
-            Self::Wake | Self::Charged { .. } | Self::Release { .. } | Self::Found
+            Self::Wake | Self::Charged { .. } | Self::Release { .. } | Self::Found | Self::Unstrand
         )
     }
 }

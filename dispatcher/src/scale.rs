@@ -110,7 +110,7 @@ fn to_f64(count: usize) -> f64 {
 #[must_use]
 pub fn count(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>) -> BTreeMap<DroneType, ClassCount> {
     let mut classes: BTreeMap<DroneType, ClassCount> = DroneType::ALL.map(|kind| (kind, ClassCount::default())).into();
-    for drone in drones {
+    for drone in drones.iter().filter(|drone| !drone.stranded) {
         let class = classes.entry(drone.kind).or_default();
         // A lost drone cannot be woken.
         class.fleet += usize::from(drone.status != DroneStatus::Lost);
@@ -133,7 +133,7 @@ pub fn plan_wake(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>, scale:
         let missing = targets[kind].saturating_sub(class.active);
         let mut sleeping: Vec<_> = drones
             .iter()
-            .filter(|drone| drone.kind == *kind)
+            .filter(|drone| !drone.stranded && drone.kind == *kind)
             .filter(|drone| matches!(drone.status, DroneStatus::Inactive | DroneStatus::Retiring))
             .collect();
         // Parked ones first, fuller ones first: a retiring drone may still be short of battery.
@@ -168,7 +168,7 @@ pub fn plan_retire(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>, scal
         let surplus = class.active.saturating_sub(targets[kind]);
         let mut free: Vec<_> = drones
             .iter()
-            .filter(|drone| drone.kind == *kind && drone.current_delivery.is_none())
+            .filter(|drone| !drone.stranded && drone.kind == *kind && drone.current_delivery.is_none())
             .filter(|drone| matches!(drone.status, DroneStatus::Idle | DroneStatus::Charging))
             .collect();
         // Charging ones first, emptier ones first: they are the least use now.

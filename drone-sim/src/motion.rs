@@ -6,14 +6,15 @@
 //! - Every kilometre costs `BATTERY_PER_KM`, and the battery stays in [0, 100].
 //! - A frozen drone does not change.
 //! - Only `pos`, `battery` and `at_charge` change. The queue at a charge point is decided elsewhere
-//!   ([`domain::chargers`]).
+//!   ([`domain::chargers`]). Only [`Flight::relocated`] moves a drone without flying.
 //!
 //! **Empty batteries.** Below [`EMPTY_PCT`] a drone continues towards its target on a reserve, at
 //! [`RESERVE_SPEED`] of its speed and without cost. Otherwise it would stand still for ever, with its order
 //! on board, because nothing else can move it.
 
-use domain::drone::{Drone, DroneStatus};
-use domain::energy::FULL_PCT;
+use domain::chargers::slots_of;
+use domain::drone::{Drone, DroneStatus, number_of};
+use domain::energy::{EnergyModel, FULL_PCT};
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
 
@@ -26,6 +27,9 @@ pub const RESERVE_SPEED: f64 = 0.1;
 /// With [`Model::Fraction`], a remaining way shorter than this is covered in one step, because fractions of
 /// it would never end. Kilometres.
 pub const SNAP_KM: f64 = 0.001;
+
+/// The least cost of flying that [`Flight::relocated`] reckons with, percent of battery per kilometre.
+const RELOCATION_PCT_PER_KM: f64 = 1.0;
 
 /// How the distance flown in a tick is computed.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -50,7 +54,7 @@ pub struct Flight {
     pub battery_per_km: f64,
     /// Percent gained per tick at a charge point.
     pub charge_per_tick_pct: f64,
-    /// How many drones charge at a charge point at once; 0 means unlimited.
+    /// How many drones charge at once at a charge point without a number of its own; 0 means unlimited.
     pub charger_slots: u32,
 }
 
@@ -96,10 +100,29 @@ impl Flight {
         (next != *drone).then_some(next)
     }
 
+    /// A simulated drone that a change of the city has left outside the area and beyond the reach of any charger, put at one with a full
+    /// battery as in a new fleet. `None` for any other drone.
+    #[must_use]
+    pub fn relocated(&self, drone: &Drone, zones: &ZonesConfig) -> Option<Drone> {
+        if drone.status == DroneStatus::Busy || !drone.is_of_simulator() || zones.bounds.contains(drone.pos) {
+            return None;
+        }
+        let energy = EnergyModel {
+            // Even where flying costs nothing, a drone should not spend hours on its way to the new city.
+            battery_per_km: self.battery_per_km.max(RELOCATION_PCT_PER_KM),
+            safety_margin_pct: 0.0,
+        };
+        let new = Drone::new(number_of(&drone.id)?, zones);
+        energy.strands(drone, zones).then(|| Drone {
+            charge_at: None,
+            ..drone.placed(None).moved(new.pos, new.battery, new.at_charge)
+        })
+    }
+
     fn fly(&self, drone: &Drone, target: Point, zones: &ZonesConfig, ticks: f64) -> Drone {
         let way = zones.way(drone.pos, target);
         let empty = drone.battery < EMPTY_PCT;
-        let mut step_km = self.step_km(drone, way.km(), if empty { ticks * RESERVE_SPEED } else { ticks });
+        let mut step_km = self.step_km(drone, way.flown_km(), if empty { ticks * RESERVE_SPEED } else { ticks });
         if !empty && self.battery_per_km > 0.0 {
             step_km = step_km.min(drone.battery / self.battery_per_km);
         }
@@ -110,7 +133,7 @@ impl Flight {
 
     fn stand(&self, drone: &Drone, zones: &ZonesConfig, ticks: f64) -> Drone {
         let at_charge = at_charge(drone, drone.pos, zones);
-        let gain_pct = if at_charge && self.is_plugged(drone) {
+        let gain_pct = if at_charge && self.is_plugged(drone, zones) {
             self.charge_per_tick_pct * ticks
         } else {
             0.0
@@ -119,12 +142,12 @@ impl Flight {
     }
 
     /// Whether a drone that stands at a charge point charges there.
-    fn is_plugged(&self, drone: &Drone) -> bool {
+    fn is_plugged(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
         match drone.status {
             // A busy drone at a charge point hovers there for its order.
             DroneStatus::Busy => false,
             // With limited slots, only drones that were told to charge get one, in their turn.
-            _ if self.charger_slots > 0 => drone.charge_queue == Some(0),
+            _ if slots_of(drone, zones, self.charger_slots) > 0 => drone.charge_queue == Some(0),
             _ => true,
         }
     }
@@ -148,7 +171,7 @@ impl Flight {
 fn at_charge(drone: &Drone, pos: Point, zones: &ZonesConfig) -> bool {
     let sent_to = drone.charge_at.into_iter();
     sent_to
-        .chain(zones.zones.iter().map(|zone| zone.charge))
+        .chain(zones.charge_points())
         .any(|charge| pos.is_at_charge(charge))
 }
 

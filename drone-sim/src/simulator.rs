@@ -123,10 +123,9 @@ impl Simulator {
         metrics: FleetMetrics,
         now: Now,
     ) -> Self {
-        let are_slots_shared = flight.charger_slots > 0 && !part.is_whole();
         Self {
             kv,
-            slots: are_slots_shared.then(|| Slots::new(part.clone(), flight.charger_slots)),
+            slots: None,
             part,
             flight,
             zones: Arc::new(zones.in_force(now.unix_sec)),
@@ -171,6 +170,10 @@ impl Simulator {
             ..TickReport::default()
         };
 
+        // Once set, it stays, so that slots are given back when a city no longer has queues.
+        if self.slots.is_none() && !self.part.is_whole() && self.zones.has_queues(self.flight.charger_slots) {
+            self.slots = Some(Slots::new(self.part.clone(), self.flight.charger_slots));
+        }
         self.places = match &mut self.slots {
             Some(slots) => slots.settle(&self.kv, fleet.values(), &self.zones, now).await?,
             None => {
@@ -288,6 +291,9 @@ impl Simulator {
         if !drone.is_simulated(now.unix_sec) {
             return None;
         }
+        if let Some(relocated) = self.flight.relocated(drone, &self.zones) {
+            return Some(with_seen_at(relocated, now));
+        }
         // Checked again below, because the drone may have been sent elsewhere since.
         let place = self.places.get(&drone.id).copied();
         // A shared slot belongs to one stay of a drone at the point. A drone that was sent elsewhere or came
@@ -303,8 +309,7 @@ impl Simulator {
     /// Counts the drones that charge, wait for a slot, or are on their way.
     fn count_chargers<'a>(&self, drones: impl Iterator<Item = &'a Drone>) {
         let (mut charging, mut waiting, mut coming) = (0, 0, 0);
-        let is_sent = |drone: &&Drone| matches!(drone.status, DroneStatus::Charging | DroneStatus::Retiring);
-        for drone in drones.filter(is_sent) {
+        for drone in drones.filter(|drone| drone.is_sent_to_charge()) {
             match self.places.get(&drone.id) {
                 Some(place) if place.queue == 0 => charging += 1,
                 Some(_) => waiting += 1,

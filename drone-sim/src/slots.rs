@@ -115,8 +115,10 @@ struct LocalDrone {
     /// Its time of arrival; `None` until its record has one.
     since: Option<f64>,
     can_wait: bool,
-    /// A full drone needs no slot.
-    is_full: bool,
+    /// The slots of the point.
+    slots: usize,
+    /// It is full, or the point has any number of slots.
+    needs_no_slot: bool,
     /// Whether its record shows a slot.
     is_shown: bool,
     version: Version,
@@ -126,7 +128,8 @@ struct LocalDrone {
 #[derive(Debug)]
 pub struct Slots {
     part: Part,
-    slots: usize,
+    /// `CHARGER_SLOTS`.
+    default_slots: u32,
     locals: BTreeMap<String, LocalDrone>,
     /// Slots that this process took and has not tried to give back since: drone and time of arrival.
     held: BTreeMap<String, f64>,
@@ -140,12 +143,12 @@ pub struct Slots {
 }
 
 impl Slots {
-    /// The slots of `part`, with `slots` at each charge point, at least 1.
+    /// The slots of `part`, with `slots` at each charge point that has no number of its own; 0 means any number.
     #[must_use]
     pub fn new(part: Part, slots: u32) -> Self {
         Self {
             part,
-            slots: slots.max(1) as usize,
+            default_slots: slots,
             locals: BTreeMap::new(),
             held: BTreeMap::new(),
             doubts: BTreeMap::new(),
@@ -192,11 +195,13 @@ impl Slots {
             if drone.is_frozen(unix_sec) || !chargers::stands_at_charger(drone, zones) {
                 continue;
             }
+            let slots = chargers::slots_of(drone, zones, self.default_slots) as usize;
             let local = LocalDrone {
                 board: keys::charger(chargers::point_of(drone, zones)),
                 since: drone.charge_since,
                 can_wait: chargers::can_wait(drone),
-                is_full: drone.battery >= FULL_PCT,
+                slots,
+                needs_no_slot: slots == 0 || drone.battery >= FULL_PCT,
                 is_shown: drone.charge_queue == Some(0),
                 version: version.clone(),
             };
@@ -211,14 +216,14 @@ impl Slots {
 
     /// Whether the lists must be read: an own drone needs a slot, or may still be on a list.
     fn is_concerned(&self) -> bool {
-        self.is_listed || self.locals.values().any(|local| !local.is_full)
+        self.is_listed || self.locals.values().any(|local| !local.needs_no_slot)
     }
 
     /// Drones of other processes on the lists where own drones wait. Their records show whether they are
     /// still there.
     #[must_use]
     pub fn strangers(&self, boards: &Boards) -> BTreeSet<String> {
-        let waits = |local: &&LocalDrone| !local.is_full && !local.is_shown;
+        let waits = |local: &&LocalDrone| !local.needs_no_slot && !local.is_shown;
         let wanted: BTreeSet<&String> = self.locals.values().filter(waits).map(|local| &local.board).collect();
         let wanted = boards.iter().filter(|(key, _)| wanted.contains(key));
         wanted
@@ -235,7 +240,7 @@ impl Slots {
         let ours = self
             .locals
             .values()
-            .filter(|local| local.since.is_some() && !local.is_full);
+            .filter(|local| local.since.is_some() && !local.needs_no_slot);
         let keys: BTreeSet<String> = boards
             .keys()
             .cloned()
@@ -304,7 +309,7 @@ impl Slots {
         for (drone, local) in self
             .locals
             .iter()
-            .filter(|(_, local)| local.board == key && !local.is_full)
+            .filter(|(_, local)| local.board == key && !local.needs_no_slot)
         {
             let Some(since) = local.since else { continue };
             match standing.iter_mut().find(|standing| standing.drone == *drone) {
@@ -319,15 +324,18 @@ impl Slots {
         }
         standing.sort_by(|a, b| a.turn().compare(&b.turn()));
         let ours = |standing: &Standing| self.local(key, &standing.drone);
-        for standing in standing.iter_mut().skip(self.slots) {
+        // Only own drones change below, so a board without any needs no number.
+        let local = self.locals.values().find(|local| local.board == key);
+        let slots = local.map_or(0, |local| local.slots);
+        for standing in standing.iter_mut().skip(slots) {
             // This drone is no longer among the first in the queue. Its slot is given back once its record does not
             // show it.
             let is_free = |local: &LocalDrone| !local.is_shown && !self.doubts.contains_key(&standing.drone);
             standing.slot &= !ours(standing).is_some_and(is_free);
         }
         let mut given = standing.iter().filter(|standing| standing.slot).count();
-        for standing in standing.iter_mut().take(self.slots) {
-            if given < self.slots && !standing.slot && ours(standing).is_some() {
+        for standing in standing.iter_mut().take(slots) {
+            if given < slots && !standing.slot && ours(standing).is_some() {
                 standing.slot = true;
                 given += 1;
             }
@@ -337,7 +345,9 @@ impl Slots {
 
     /// The own drone `id`, if it stands at the charge point of `key` and needs to charge.
     fn local(&self, key: &str, id: &str) -> Option<&LocalDrone> {
-        self.locals.get(id).filter(|local| local.board == key && !local.is_full)
+        self.locals
+            .get(id)
+            .filter(|local| local.board == key && !local.needs_no_slot)
     }
 
     /// Records a successful swap.
@@ -359,11 +369,11 @@ impl Slots {
         self.is_listed = all.clone().any(|standing| self.part.holds(&standing.drone));
         self.held.retain(|drone, since| {
             let local = self.locals.get(drone);
-            local.is_some_and(|local| local.since == Some(*since) && !local.is_full)
+            local.is_some_and(|local| local.since == Some(*since) && !local.needs_no_slot)
         });
         let place = |(drone, local): (&String, &LocalDrone)| {
             let since = local.since.unwrap_or(unix_sec);
-            let queue = if local.is_full {
+            let queue = if local.needs_no_slot {
                 0
             } else {
                 self.queue(drone, local, since, boards)
@@ -387,10 +397,10 @@ impl Slots {
         let has_slot = standing
             .iter()
             .any(|standing| standing.slot && standing.is(drone, since));
-        if before < self.slots && has_slot && self.is_held(drone, since) {
+        if before < local.slots && has_slot && self.is_held(drone, since) {
             return 0;
         }
-        u32::try_from((before + 1).saturating_sub(self.slots).max(1)).unwrap_or(u32::MAX)
+        u32::try_from((before + 1).saturating_sub(local.slots).max(1)).unwrap_or(u32::MAX)
     }
 
     /// Finds drones of other processes that have left the lists where own drones wait, with their times of

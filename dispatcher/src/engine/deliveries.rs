@@ -53,7 +53,7 @@ impl Engine {
         let mut failed = Vec::new();
         for order in self.mirror.orders.values_mut().filter(|order| !order.flyable) {
             let record = &order.stored.record;
-            let reason = if zones.zone_of(record.origin).is_none() || zones.zone_of(record.destination).is_none() {
+            let reason = if !zones.serves(record.origin) || !zones.serves(record.destination) {
                 REASON_OUT_OF_AREA
             } else if is_cut_off(record, zones) {
                 REASON_NO_FLY_ZONE

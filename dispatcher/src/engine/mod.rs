@@ -45,6 +45,7 @@ mod assign;
 mod deliveries;
 mod invalid_drones;
 mod outlooks;
+mod reach;
 mod reconcile;
 mod refresh;
 mod snapshot;
@@ -78,6 +79,7 @@ pub struct Engine {
     zones_due: Timer,
     fleet_due: Timer,
     sweep_due: Timer,
+    reach_due: Timer,
     reconcile_due: Timer,
     outlook_due: Timer,
     /// The key after which the next sweep of `open:` continues; `None` starts from the beginning.
@@ -122,6 +124,7 @@ impl Engine {
             zones_due: Timer::default(),
             fleet_due: Timer::default(),
             sweep_due: Timer::default(),
+            reach_due: Timer::default(),
             reconcile_due: Timer::default(),
             outlook_due: Timer::default(),
             sweep_after: None,
@@ -163,6 +166,7 @@ impl Engine {
         self.advance().await?;
         self.lose_silent().await?;
         self.reconcile().await?;
+        self.check_reach().await?;
         self.wake().await?;
         let again = self.match_and_charge().await?;
         self.retire().await?;
@@ -295,6 +299,7 @@ impl Engine {
                 }
                 match change.change.apply(&stored.record) {
                     Ok(Some(next)) => {
+                        let next = next.aimed(&self.zones).unwrap_or(next);
                         ops.push(op::cas(keys::drone(&change.drone_id), Some(&stored.version), &next)?);
                         sent.push((change, next));
                     }

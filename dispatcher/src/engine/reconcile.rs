@@ -109,7 +109,7 @@ fn carry_on(drone: &Drone, delivery: &Delivery, zones: &ZonesConfig, rules: &Rul
         };
         return Repair::Drone(resume, "its parcel is on board");
     }
-    let can_gain = zones.nearest_charge(drone.pos).is_some() && !drone.is_charged(FULL_PCT);
+    let can_gain = !drone.stranded && zones.nearest_charge(drone.pos).is_some() && !drone.is_charged(FULL_PCT);
     if can_gain { Repair::None } else { Repair::DroneLost }
 }
 

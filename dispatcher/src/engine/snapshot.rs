@@ -10,7 +10,7 @@ use crate::policy::{Snapshot, may_be_taken_back};
 impl Engine {
     /// The current snapshot. It leaves out:
     ///
-    /// - Orders and drones that are held off for a while.
+    /// - Orders and drones that are held off for a while, and stranded drones.
     /// - Pending orders that a drone is already busy with. Reconciling finishes these half-made assignments.
     /// - Drones that an order names but that do not hold it. Reconciling decides whether they resume it or charge for it.
     pub(super) fn snapshot(&self, now: f64, wants_swaps: bool) -> Snapshot<'_> {
@@ -35,7 +35,7 @@ impl Engine {
                 .filter(|order| free_to_touch(&order.id) && !held.contains(order.id.as_str()))
                 .collect(),
             drones: fleet
-                .filter(|drone| free_to_touch(&drone.id) && !claimed.contains(drone.id.as_str()))
+                .filter(|drone| !drone.stranded && free_to_touch(&drone.id) && !claimed.contains(drone.id.as_str()))
                 .collect(),
             flights: flights().map(|(order, drone)| (drone.id.as_str(), order)).collect(),
             swappable: swappable.map(|(order, _)| order).collect(),

@@ -18,6 +18,7 @@ mod many_dispatchers;
 mod no_fly;
 mod orders;
 mod outlooks;
+mod reach;
 mod reconcile;
 mod starvation;
 mod support;

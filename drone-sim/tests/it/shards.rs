@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 
 use domain::chargers;
+use domain::city::{Charger, City};
 use domain::drone::{Drone, DroneStatus};
-use domain::geo::Point;
+use domain::geo::{Bounds, Point};
 use domain::keys;
 use domain::zones::ZonesConfig;
 use drone_sim::motion::{Flight, Model};
@@ -459,6 +460,73 @@ async fn the_index_is_whole_in_whatever_order_shards_register() {
             kv.record::<Vec<String>>(keys::DRONES_INDEX),
             Some(whole.clone()),
             "{between:?}"
+        );
+    }
+}
+
+/// Stores Bern with two chargers, of one slot and of any number, and lets the simulators read it.
+async fn move_to_bern(world: &mut World) -> ZonesConfig {
+    let charger = |lon, slots| Charger {
+        name: None,
+        pos: Point::new(46.95, lon),
+        slots: Some(slots),
+    };
+    let bern = City {
+        name: None,
+        bounds: Bounds {
+            lat_min: 46.9,
+            lat_max: 47.0,
+            lon_min: 7.35,
+            lon_max: 7.55,
+        },
+        area: vec![],
+        chargers: vec![charger(7.40, 1), charger(7.50, 0)],
+        no_fly: Default::default(),
+    };
+    let bern = bern.with_grid(2, 2).unwrap();
+    world.kv.set(keys::ZONES_CONFIG, &bern);
+    world.now.steady_sec += 10.0;
+    world.tick().await;
+    bern
+}
+
+#[tokio::test]
+async fn simulated_drones_are_put_into_a_new_city_and_others_are_not() {
+    let mut world = World::start(&[sent(1, 3.0), sent(2, 3.0)], 1, 0).await;
+    let other = Drone {
+        id: "mine".to_owned(),
+        ..Drone::new(1, &zones())
+    };
+    world.kv.set("drone:mine", &other);
+    let bern = move_to_bern(&mut world).await;
+    let places: Vec<Point> = world.fleet().iter().map(|drone| drone.pos).collect();
+    assert_eq!(places, bern.charge_points().collect::<Vec<_>>());
+    assert_eq!(world.kv.record::<Drone>("drone:mine").unwrap().pos, other.pos);
+}
+
+#[tokio::test]
+async fn the_chargers_of_a_city_have_their_own_slots() {
+    for shards in [1, 3] {
+        let fleet: Vec<Drone> = (1..=6).map(|number| Drone::new(number, &zones())).collect();
+        let mut world = World::start(&fleet, shards, 0).await;
+        let bern = move_to_bern(&mut world).await;
+        for drone in world.fleet() {
+            let low = drone.moved(drone.pos, 10.0, true).charge(None).unwrap();
+            world.kv.set(&keys::drone(&low.id), &low);
+        }
+        let mut most = [0, 0];
+        for _ in 0..60 {
+            world.tick().await;
+            for (most, at) in most.iter_mut().zip(bern.charge_points()) {
+                let charges =
+                    |drone: &&Drone| drone.pos == at && drone.charge_queue == Some(0) && drone.battery < 100.0;
+                *most = world.fleet().iter().filter(charges).count().max(*most);
+            }
+        }
+        assert_eq!(most, [1, 3], "{shards} shards");
+        assert!(
+            world.fleet().iter().all(|drone| drone.battery >= 100.0),
+            "{shards} shards"
         );
     }
 }

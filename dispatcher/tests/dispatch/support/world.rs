@@ -168,7 +168,7 @@ impl World {
     pub(crate) fn edit_drone(&self, number: u32, edit: impl FnOnce(&mut Drone)) {
         let mut drone = self.drone(number);
         edit(&mut drone);
-        drone.at_charge = self.zones.zones.iter().any(|zone| drone.pos.is_at_charge(zone.charge));
+        drone.at_charge = self.zones.charge_points().any(|charge| drone.pos.is_at_charge(charge));
         self.kv.set(&keys::drone(&drone.id), &drone);
     }
 
@@ -214,7 +214,7 @@ impl World {
             DroneStatus::Charging | DroneStatus::Retiring => Some(drone.charge_target(&self.zones)),
             DroneStatus::Idle | DroneStatus::Inactive | DroneStatus::Lost => None,
         };
-        let charges = |pos: Point| self.zones.zones.iter().any(|zone| pos.is_at_charge(zone.charge));
+        let charges = |pos: Point| self.zones.charge_points().any(|charge| pos.is_at_charge(charge));
         match target.filter(|target| *target != drone.pos) {
             Some(target) => {
                 let scale = if self.by_class { drone.kind.cruise_scale() } else { 1.0 };

@@ -53,8 +53,7 @@ impl Drone {
 /// Whether `drone` stands where it was sent to charge.
 #[must_use]
 pub fn stands_at_charger(drone: &Drone, zones: &ZonesConfig) -> bool {
-    let is_sent = matches!(drone.status, DroneStatus::Charging | DroneStatus::Retiring);
-    is_sent && drone.pos.is_at_charge(drone.charge_target(zones))
+    drone.is_sent_to_charge() && drone.pos.is_at_charge(drone.charge_target(zones))
 }
 
 /// Compares two drones at a charge point, each with the time of its arrival. Drones that need the charge come before those that can wait ([`can_wait`]),
@@ -104,8 +103,8 @@ pub fn can_wait(drone: &Drone) -> bool {
     drone.status == DroneStatus::Retiring || drone.is_topping_up()
 }
 
-/// The place of every drone that stands where it was sent to charge, by id, with `slots` per charge point (0: as many as are needed), at
-/// `now` (Unix seconds). Frozen drones get no place, so they block no other drone.
+/// The place of every drone that stands where it was sent to charge, by id, at `now` (Unix seconds). `slots` is for charge points without a
+/// number of their own (0: as many as are needed). Frozen drones get no place, so they block no other drone.
 #[must_use]
 pub fn places<'a>(
     drones: impl IntoIterator<Item = &'a Drone>,
@@ -124,7 +123,8 @@ pub fn places<'a>(
         points.entry(point).or_default().push((drone, since));
     }
     let mut places = BTreeMap::new();
-    for standing in points.values_mut() {
+    for (point, standing) in &mut points {
+        let slots = zones.slots_at(*point, slots);
         standing.sort_by(|a, b| by_turn(*a, *b));
         let mut before = 0_u32;
         for (drone, since) in standing {
@@ -146,9 +146,17 @@ fn nearest(drone: &Drone, zones: &ZonesConfig) -> usize {
 /// The charge point whose slots `drone`, which stands at one, shares.
 #[must_use]
 pub fn point_of(drone: &Drone, zones: &ZonesConfig) -> Point {
-    let zone = zones.zones.get(nearest(drone, zones));
     // In a grid without zones, all drones share one charge point.
-    zone.map_or(zones.bounds.center(), |zone| zone.charge)
+    (zones.charge_point(nearest(drone, zones))).unwrap_or(zones.bounds.center())
+}
+
+/// The slots of that charge point, where the setting `CHARGER_SLOTS` is `default`. 0 means any number.
+#[must_use]
+pub fn slots_of(drone: &Drone, zones: &ZonesConfig, default: u32) -> u32 {
+    if zones.chargers.is_empty() {
+        return default;
+    }
+    zones.slots_at(nearest(drone, zones), default)
 }
 
 #[cfg(test)]

@@ -223,6 +223,16 @@ impl ZonesConfig {
         self.chargers.get(index).map(|charger| charger.pos)
     }
 
+    /// The length of the way from `from` to the charge point `charge`, kilometres. It is infinite if there is none, or while a no-fly zone
+    /// covers that point.
+    #[must_use]
+    pub fn km_to_charge(&self, from: Point, charge: Point) -> f64 {
+        if self.no_fly.closes(charge) {
+            return f64::INFINITY;
+        }
+        self.way_km(from, charge)
+    }
+
     /// The slots of the charge point `index`, where the setting `CHARGER_SLOTS` is `default`. 0 means any number.
     #[must_use]
     pub fn slots_at(&self, index: usize, default: u32) -> u32 {
@@ -278,5 +288,87 @@ fn check_name(name: Option<&str>, field: impl FnOnce() -> String) -> Result<(), 
     match name.map(|name| name.chars().count()) {
         Some(chars) if chars > NAME_MAX_CHARS => Err(CityError::Name { field: field(), chars }),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    fn ring(corners: &[(f64, f64)]) -> Vec<Point> {
+        corners.iter().map(|(lat, lon)| Point::new(*lat, *lon)).collect()
+    }
+
+    pub(crate) fn charger(lat: f64, lon: f64, slots: Option<u32>) -> Charger {
+        Charger {
+            name: None,
+            pos: Point::new(lat, lon),
+            slots,
+        }
+    }
+
+    fn over(area: Vec<Outline>, chargers: Vec<Charger>) -> Result<ZonesConfig, ZonesError> {
+        let city = City {
+            name: Some("Bern".to_owned()),
+            bounds: bounds_of(&area).unwrap(),
+            area,
+            chargers,
+            no_fly: NoFly::default(),
+        };
+        city.with_grid(2, 2)
+    }
+
+    /// A triangle with its tip in the north, and a hole.
+    pub(crate) fn bern(chargers: Vec<Charger>) -> Result<ZonesConfig, ZonesError> {
+        let outline = Outline {
+            vertices: ring(&[(46.9, 7.35), (46.9, 7.55), (47.0, 7.45)]),
+            holes: vec![ring(&[(46.91, 7.44), (46.91, 7.46), (46.93, 7.45)])],
+        };
+        over(vec![outline], chargers)
+    }
+
+    #[test]
+    fn the_area_is_served_but_not_its_holes_nor_the_rest_of_its_bounds() {
+        let city = bern(vec![]).unwrap();
+        let served = [(46.95, 7.45), (46.9, 7.4), (46.915, 7.45), (46.99, 7.36), (41.9, 12.5)];
+        let served = served.map(|(lat, lon)| city.serves(Point::new(lat, lon)));
+        assert_eq!(served, [true, true, false, false, false]);
+    }
+
+    #[test]
+    fn an_area_may_cross_longitude_180() {
+        let outline = Outline {
+            vertices: ring(&[(-16.9, 179.9), (-16.9, -179.9), (-16.7, -179.9), (-16.7, 179.9)]),
+            holes: vec![],
+        };
+        let city = over(vec![outline], vec![]).unwrap();
+        let served = [179.95, -179.95, 0.0, -179.8].map(|lon| city.serves(Point::new(-16.8, lon)));
+        assert_eq!(served, [true, true, false, false]);
+    }
+
+    #[test]
+    fn the_grid_names_real_chargers_and_each_has_its_slots() {
+        let chargers = vec![
+            charger(46.92, 7.40, Some(2)),
+            charger(46.92, 7.50, None),
+            charger(46.901, 7.45, Some(0)),
+        ];
+        let city = bern(chargers.clone()).unwrap();
+        let of_cells: Vec<Point> = city.zones.iter().map(|zone| zone.charge).collect();
+        assert_eq!(of_cells, [0, 1, 0, 1].map(|index| chargers[index].pos));
+        assert_eq!(city.nearest_charge(Point::new(46.9, 7.45)).unwrap().0, chargers[2].pos);
+        assert_eq!([0, 1, 2].map(|index| city.slots_at(index, 5)), [2, 5, 0]);
+        assert!(city.has_queues(0) && !bern(vec![]).unwrap().has_queues(0));
+    }
+
+    #[test]
+    fn a_bad_charger_is_named() {
+        let error = |bad: Charger| bern(vec![charger(46.92, 7.4, None), bad]).unwrap_err().to_string();
+        assert!(
+            error(charger(7.45, 46.95, None))
+                .starts_with("chargers[1].pos is lat 7.45, lon 46.95; expected the latitude")
+        );
+        assert!(error(charger(46.95, 7.45, Some(10_001))).starts_with("chargers[1].slots is 10001"));
+        assert!(error(charger(46.92, 7.4, None)).starts_with("chargers[1] is at the place of chargers[0]"));
     }
 }

@@ -136,6 +136,9 @@ pub struct Drone {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Recall")]
     pub recall: Option<Recall>,
+    /// Whether its battery reaches no charger. It gets no order and is sent nowhere until it is charged or moved.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub stranded: bool,
     /// When it came to the charge point at which it charges or waits for a slot, Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
@@ -223,30 +226,28 @@ impl Drone {
     pub fn new(number: u32, zones: &ZonesConfig) -> Self {
         let index = number.saturating_sub(1) as usize;
         let kind = DroneType::ALL[index % DroneType::ALL.len()];
-        let pos = if zones.zones.is_empty() {
-            zones.bounds.center()
-        } else {
-            zones.zones[index % zones.zones.len()].charge
-        };
+        let home = index.checked_rem(zones.charge_points().len());
+        let home = home.and_then(|home| zones.charge_point(home));
         Self {
             id: format!("drone-{number}"),
             kind,
             status: DroneStatus::Idle,
             battery: FULL_PCT,
-            pos,
+            pos: home.unwrap_or(zones.bounds.center()),
             speed: kind.fraction(),
             current_delivery: None,
             feas_miss: 0,
             feas_miss_set: Vec::new(),
-            at_charge: !zones.zones.is_empty(),
             self_reporting: false,
             confirms: false,
             confirmed: None,
+            at_charge: home.is_some(),
             freeze_until: None,
             charge_at: None,
             top_up: false,
             out_of_service: None,
             recall: None,
+            stranded: false,
             charge_since: None,
             charge_queue: None,
             seen_at: None,

@@ -23,6 +23,7 @@ pub mod order;
 pub mod parcel;
 pub mod presence;
 pub mod priority;
+pub mod reach;
 pub mod removed;
 pub mod telemetry;
 pub mod way;

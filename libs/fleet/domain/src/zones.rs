@@ -355,13 +355,13 @@ impl ZonesConfig {
         if self.no_fly.is_empty() {
             return Some(nearest);
         }
-        let mut best = (nearest.0, self.way_km(point, self.charge_point(nearest.0)?));
+        let mut best = (nearest.0, self.km_to_charge(point, self.charge_point(nearest.0)?));
         for (index, charge) in self.charge_points().enumerate() {
             // No way is shorter than the straight one.
             if index == nearest.0 || point.distance_km(charge) > best.1 {
                 continue;
             }
-            let km = self.way_km(point, charge);
+            let km = self.km_to_charge(point, charge);
             if km < best.1 || (km <= best.1 && index < best.0) {
                 best = (index, km);
             }

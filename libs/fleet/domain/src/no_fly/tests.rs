@@ -611,9 +611,9 @@ proptest! {
         let mut grid = ZonesConfig::rome(rows, cols).unwrap();
         grid.no_fly = zones;
         let (charge, km) = grid.nearest_charge(at).unwrap();
-        let least_km = grid.zones.iter().map(|zone| grid.way_km(at, zone.charge)).fold(f64::INFINITY, f64::min);
+        let least_km = grid.zones.iter().map(|zone| grid.km_to_charge(at, zone.charge)).fold(f64::INFINITY, f64::min);
         prop_assert_eq!(km.to_bits(), least_km.to_bits());
-        prop_assert!((grid.way_km(at, charge) - km).abs() < 1e-12);
+        prop_assert_eq!(grid.km_to_charge(at, charge).to_bits(), km.to_bits());
     }
 
     #[test]

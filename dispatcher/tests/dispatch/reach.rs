@@ -1,0 +1,143 @@
+//! A city of one's own: its outline, its chargers, and drones that cannot reach them.
+
+use dispatcher::policy::Policy;
+use domain::city::{Charger, City, Outline, bounds_of};
+use domain::delivery::{DeliveryStatus, REASON_OUT_OF_AREA};
+use domain::drone::{Drone, DroneStatus};
+use domain::geo::Point;
+use domain::keys;
+use domain::no_fly::{NoFly, NoFlyZone, Period};
+
+use crate::support::{World, autoscale, delivered, rules};
+
+const WEST: Point = Point::new(46.92, 7.40);
+const MIDDLE: Point = Point::new(46.92, 7.45);
+const EAST: Point = Point::new(46.92, 7.50);
+
+/// Stores a triangle over Bern with these chargers and slots.
+fn move_to_bern(world: &mut World, chargers: &[(Point, u32)]) {
+    let area = vec![Outline {
+        vertices: vec![Point::new(46.9, 7.35), Point::new(46.9, 7.55), Point::new(47.0, 7.45)],
+        holes: vec![],
+    }];
+    let charger = |&(pos, slots): &(Point, u32)| Charger {
+        name: None,
+        pos,
+        slots: Some(slots),
+    };
+    let city = City {
+        name: Some("Bern".to_owned()),
+        bounds: bounds_of(&area).unwrap(),
+        area,
+        chargers: chargers.iter().map(charger).collect(),
+        no_fly: NoFly::default(),
+    };
+    world.zones = city.with_grid(2, 2).unwrap();
+    world.kv.set(keys::ZONES_CONFIG, &world.zones);
+}
+
+fn put(world: &World, number: u32, pos: Point, battery: f64) {
+    world.edit_drone(number, |drone| (drone.pos, drone.battery) = (pos, battery));
+}
+
+#[tokio::test]
+async fn drones_of_the_former_city_stay_where_they_are_and_others_are_woken() {
+    for policy in [Policy::Greedy, Policy::Optimal] {
+        let mut world = World::under(policy, 4, rules());
+        world.rules.autoscale = Some(autoscale(1));
+        world.restart();
+        move_to_bern(&mut world, &[(WEST, 0)]);
+        world.edit_drone(1, |drone| drone.battery = 10.0);
+        put(&world, 4, WEST, 100.0);
+        world.edit_drone(4, |drone| drone.status = DroneStatus::Inactive);
+        let before: Vec<Point> = world.fleet().iter().map(|drone| drone.pos).collect();
+        let id = world.order(MIDDLE, EAST, 1.0);
+        assert!(world.until(60.0, delivered(&id)).await, "{policy:?}");
+        for (drone, before) in world.fleet().iter().zip(before).take(3) {
+            assert_eq!(
+                (drone.stranded, drone.status, drone.pos),
+                (true, DroneStatus::Idle, before)
+            );
+        }
+        put(&world, 1, EAST, 100.0);
+        assert!(world.until(5.0, |world| !world.drone(1).stranded).await);
+    }
+}
+
+#[tokio::test]
+async fn a_real_drone_is_sent_to_charge_only_if_it_gets_there() {
+    let mut world = World::new(0, rules());
+    move_to_bern(&mut world, &[(WEST, 0)]);
+    // 3.8 km from the charger, at 2 % each.
+    for (id, battery) in [("enough", 8.5), ("short", 7.0)] {
+        let drone = Drone {
+            id: id.to_owned(),
+            ..Drone::new(1, &world.zones).moved(MIDDLE, battery, false)
+        };
+        world.kv.set(&keys::drone(id), &drone);
+    }
+    assert!(world.until(30.0, |world| world.fleet()[0].battery > 90.0).await);
+    let short = &world.fleet()[1];
+    assert_eq!(
+        (short.stranded, short.status, short.pos),
+        (true, DroneStatus::Idle, MIDDLE)
+    );
+}
+
+#[tokio::test]
+async fn each_charger_has_its_own_slots_and_is_named_in_the_record() {
+    let mut world = World::new(4, rules());
+    world.charge_per_step = 0.5;
+    // The grid names only the two outer chargers.
+    move_to_bern(&mut world, &[(WEST, 1), (MIDDLE, 3), (EAST, 1)]);
+    // Too low to fly to another charger.
+    (1..=4).for_each(|number| put(&world, number, MIDDLE, 10.0));
+    let places = |world: &World| world.fleet().iter().map(|drone| drone.charge_queue).collect::<Vec<_>>();
+    assert!(world.until(5.0, |world| places(world) == [0, 0, 0, 1].map(Some)).await);
+    assert!(world.fleet().iter().all(|drone| drone.charge_at == Some(MIDDLE)));
+}
+
+#[tokio::test]
+async fn a_drone_whose_charger_is_removed_flies_to_another() {
+    let mut world = World::new(1, rules());
+    world.charge_per_step = 0.1;
+    move_to_bern(&mut world, &[(WEST, 0), (MIDDLE, 0)]);
+    put(&world, 1, MIDDLE, 20.0);
+    assert!(world.until(5.0, |world| world.drone(1).charge_at == Some(MIDDLE)).await);
+    move_to_bern(&mut world, &[(WEST, 0)]);
+    assert!(world.until(30.0, |world| world.drone(1).pos == WEST).await);
+}
+
+#[tokio::test]
+async fn a_charger_is_closed_while_a_zone_covers_it() {
+    let mut world = World::new(1, rules());
+    move_to_bern(&mut world, &[(WEST, 0), (MIDDLE, 0)]);
+    let fair = NoFlyZone {
+        valid: vec![Period {
+            until: Some(world.now() + 3_600.0),
+            ..Period::default()
+        }],
+        ..NoFlyZone::new(
+            [(46.915, 7.44), (46.915, 7.46), (46.93, 7.45)]
+                .map(|(lat, lon)| Point::new(lat, lon))
+                .into(),
+        )
+    };
+    world.zones.no_fly = NoFly::new(vec![fair]).unwrap();
+    world.kv.set(keys::ZONES_CONFIG, &world.zones);
+    put(&world, 1, Point::new(46.92, 7.435), 20.0);
+    assert!(world.until(30.0, |world| world.drone(1).pos == WEST).await);
+}
+
+#[tokio::test]
+async fn an_order_within_the_bounds_but_outside_the_outline_fails() {
+    let mut world = World::new(0, rules());
+    move_to_bern(&mut world, &[(WEST, 0)]);
+    let id = world.order(WEST, Point::new(46.99, 7.36), 1.0);
+    assert!(
+        world
+            .until(5.0, |world| world.status(&id) == DeliveryStatus::Failed)
+            .await
+    );
+    assert_eq!(world.delivery(&id).reason.as_deref(), Some(REASON_OUT_OF_AREA));
+}
