@@ -81,7 +81,7 @@ export class ChangePanel {
     setAttribute(this.root, "data-phase", change.phase);
     for (const item of this.steps) setAttribute(item, "aria-current", item.dataset.step === step ? "step" : "false");
     setText(byId("change-summary"), summary(change));
-    // Screen readers are told the phase, not each figure.
+    // Screen readers announce the phase, not each figure.
     setText(byId("change-phase"), phaseName(change.phase));
     const practice = () => t("change.practice", { name: asked.name, count: asked.task.practice_keys });
     setText(byId("change-text"), isPreparing ? practice() : progressText(change));

@@ -62,7 +62,7 @@ pub struct Config {
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:9000", value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
-    /// The kvstores, comma-separated: URLs like http://kvstore_a:9000, or NAME=URL for one that may move; the same names in every kvfront, in any order. Once the ring has changed (dronedispatch ring), only whom to ask for it. Or an etcd: etcd://a:2379,b:2379,c:2379
+    /// The kvstores, comma-separated: URLs like http://kvstore_a:9000, or NAME=URL for one that may move; the same names in every kvfront, in any order. Once the ring has changed (dronedispatch ring), only the nodes to contact first. Or an etcd: etcd://a:2379,b:2379,c:2379
     #[arg(long, env = "BACKENDS", value_name = "NODES")]
     pub backends: String,
 

@@ -240,7 +240,7 @@ impl Ring {
         [&self.settled].into_iter().chain(next)
     }
 
-    /// The document as it is told to the node of this name, member or not. `None` for document 1, which is never told.
+    /// The document as it is sent to the node of this name, member or not. `None` for document 1, which is never sent.
     #[must_use]
     pub fn adoption_for(&self, name: &str) -> Option<Adoption> {
         if self.document.number == 1 {

@@ -227,7 +227,7 @@ fn role_in(ring: &RingStatus) -> Option<NodeRole> {
     node.map(|node| node.role)
 }
 
-/// The other nodes of the ring, whoever has added them.
+/// The other nodes of the ring, including those added from outside this process.
 fn others(ring: &RingStatus) -> Vec<NodeEntry> {
     let others = ring.nodes.iter().filter(|node| node.name != FOURTH_KVSTORE);
     others.map(|node| NodeEntry::Text(node.name.clone())).collect()

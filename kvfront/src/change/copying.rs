@@ -1,6 +1,6 @@
 //! The copying phase: passes over the keys that differ, until so few are left that the joint phase can carry them over.
 //!
-//! Writes are sent along to the future homes by whoever makes them, so a second pass finds little.
+//! Each kvfront also sends its writes to the future homes, so a second pass finds little.
 
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use super::listing::Row;
 use super::needs::{Need, need};
 use super::nodes::{Absences, Present, partitions, role};
 use super::trees::{Leaf, Survey};
+use crate::front::Front;
 
 /// The joint phase begins when fewer keys than this differ.
 const FEW_KEYS: u64 = 1_000;
@@ -105,18 +106,9 @@ fn obstacle(driving: &Driving, present: &Present, absences: &Absences) -> Option
     let is_awaited = |node| absences.is_awaited(node, role(ring, node), detour);
     if nodes.clone().any(is_awaited) {
         let awaited = front.describe_nodes(is_awaited);
-        let is_foreign = |node| role(ring, node) == NodeRole::Joining && front.transport.has_rejected(node);
-        let is_filling = |node| matches!(front.transport.status(node).0.standing, Some(Standing::Filling { .. }));
-        let has_lost_disk = |node| role(ring, node) == NodeRole::Joining && is_filling(node);
-        let is_down = |node| ring.is_in_settled(node) && front.transport.is_suspected(node);
-        return Some(if (0..front.transport.len()).any(is_foreign) {
-            format!("{awaited}; this new node cannot join, so abandon the change")
-        } else if (0..front.transport.len()).any(has_lost_disk) && (0..front.transport.len()).any(is_down) {
-            format!(
-                "{awaited}; a refill needs all old nodes: start the one that is down, or abandon the change and begin it again"
-            )
-        } else {
-            awaited
+        return Some(match advice(front) {
+            Some(advice) => format!("{awaited}; {advice}"),
+            None => awaited,
         });
     }
     if !present.has_future_quorums(ring) {
@@ -127,6 +119,19 @@ fn obstacle(driving: &Driving, present: &Present, absences: &Absences) -> Option
     }
     // A node rejects the keys of a partition that it has yet to sweep.
     driving.sweeping(nodes.filter(|node| present.has(*node) && role(ring, *node) != NodeRole::Leaving))
+}
+
+/// What the operator must do, if waiting for the absent nodes cannot help.
+fn advice(front: &Front) -> Option<&'static str> {
+    let (ring, transport) = (&front.ring, &front.transport);
+    let mut joining = (0..transport.len()).filter(|node| role(ring, *node) == NodeRole::Joining);
+    if joining.clone().any(|node| transport.has_rejected(node)) {
+        return Some("this new node cannot join, so abandon the change");
+    }
+    let is_filling = |node| matches!(transport.status(node).0.standing, Some(Standing::Filling { .. }));
+    let is_down = |node| ring.is_in_settled(node) && transport.is_suspected(node);
+    (joining.any(is_filling) && (0..transport.len()).any(is_down))
+        .then_some("a refill needs all old nodes: start the one that is down, or abandon the change and begin it again")
 }
 
 /// Estimates the keys that are left. A pass that is resumed has its count already.

@@ -16,7 +16,58 @@ const TEXT_MAX_BYTES: usize = 400;
 pub(crate) struct LayoutError {
     /// The path of the field.
     pub(crate) field: String,
-    problem: String,
+    problem: Problem,
+}
+
+/// What is wrong with `nodes`, or with one of its entries.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum Problem {
+    #[error("it is missing, and so is rf; expected either or both")]
+    Missing,
+    #[error("it has {0} entries; expected 1 to {MAX_RING_NODES}")]
+    Count(usize),
+    #[error("a text has {0} bytes; expected at most {TEXT_MAX_BYTES}")]
+    Length(usize),
+    #[error("it has neither a name nor a url; expected either or both")]
+    Empty,
+    #[error("{0}. A new node needs a URL, as in NAME=http://HOST:PORT")]
+    NeedsUrl(UnknownNode),
+    #[error("url names {0:?}; expected only http://HOST:PORT")]
+    NameInUrl(Arc<str>),
+    #[error("{0:?} is no name; expected letters, digits, `_`, `.` and `-`")]
+    Name(String),
+    #[error("{entry:?}: {problem}; expected http://HOST:PORT or NAME=http://HOST:PORT, without a path")]
+    Url { entry: String, problem: String },
+    #[error("{0}")]
+    Backend(String),
+    #[error("{0} is listed twice; expected each node once")]
+    Twice(Arc<str>),
+    #[error("{name} and {other} both have the URL {url}; expected each node once")]
+    SameUrl {
+        name: Arc<str>,
+        other: Arc<str>,
+        url: Arc<str>,
+    },
+    #[error(
+        "{url} is the URL of the ring's node {leaving}; expected that name, or another URL. \
+         A node that returns with an empty disk is refilled without a change of the ring"
+    )]
+    UrlOfLeaving { url: Arc<str>, leaving: Arc<str> },
+    #[error("replaces: {0}")]
+    ReplacesUnknown(UnknownNode),
+    #[error("{name} is in the ring already; expected a new name for the node that replaces {old}")]
+    ReplacementNotNew { name: Arc<str>, old: String },
+    #[error("{name} replaces {old}, which is listed too; expected {old} to be left out")]
+    ReplacedStays { name: Arc<str>, old: String },
+    #[error("{0} is replaced twice; expected one node in its place")]
+    ReplacedTwice(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the ring has no node {name:?}; its nodes are {}", known.join(", "))]
+struct UnknownNode {
+    name: String,
+    known: Vec<Arc<str>>,
 }
 
 /// Parses a node as `BACKENDS` would.
@@ -35,12 +86,11 @@ pub(super) fn next_ring(document: &Document, body: &RingBody, parse: Parse<'_>) 
     let ring = &document.ring;
     let mut nodes = match &body.nodes {
         None if body.rf.is_none() => {
-            return Err(invalid("nodes", "it is missing, and so is rf; expected either or both"));
+            return Err(in_nodes(Problem::Missing));
         }
         None => ring.nodes.clone(),
         Some(entries) if !(1..=MAX_RING_NODES).contains(&entries.len()) => {
-            let problem = format!("it has {} entries; expected 1 to {MAX_RING_NODES}", entries.len());
-            return Err(invalid("nodes", problem));
+            return Err(in_nodes(Problem::Count(entries.len())));
         }
         Some(entries) => {
             let read = |(index, entry)| wanted(document, entry, parse).map_err(|problem| at(index, problem));
@@ -57,26 +107,22 @@ pub(super) fn next_ring(document: &Document, body: &RingBody, parse: Parse<'_>) 
     Ok(Layout { nodes, rf })
 }
 
-fn invalid(field: impl Into<String>, problem: impl Into<String>) -> LayoutError {
-    LayoutError {
-        field: field.into(),
-        problem: problem.into(),
-    }
+fn in_nodes(problem: Problem) -> LayoutError {
+    let field = "nodes".to_owned();
+    LayoutError { field, problem }
 }
 
-fn at(index: usize, problem: String) -> LayoutError {
-    invalid(format!("nodes[{index}]"), problem)
+fn at(index: usize, problem: Problem) -> LayoutError {
+    let field = format!("nodes[{index}]");
+    LayoutError { field, problem }
 }
 
-fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wanted, String> {
+fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wanted, Problem> {
     let members = document.members();
     let present = |name: &str| members.iter().find(|node| *node.name == *name.trim());
     let named = |name: &str| {
-        let node = present(name).ok_or_else(|| {
-            let unknown = no_such_node(&document.ring, name);
-            format!("{unknown}. A new node needs a URL, as in NAME=http://HOST:PORT")
-        })?;
-        Ok::<_, String>((Arc::clone(&node.name), Arc::clone(&node.url)))
+        let node = present(name).ok_or_else(|| Problem::NeedsUrl(no_such_node(&document.ring, name)))?;
+        Ok::<_, Problem>((Arc::clone(&node.name), Arc::clone(&node.url)))
     };
     let parsed = |entry: &str| backend(entry, parse).map(|node| (node.name, node.url));
     let ((name, url), replaces) = match entry {
@@ -91,12 +137,12 @@ fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wa
                 .flatten()
                 .try_for_each(|text| check_length(text))?;
             let node = match (name, url) {
-                (None, None) => return Err("it has neither a name nor a url; expected either or both".to_owned()),
+                (None, None) => return Err(Problem::Empty),
                 (Some(name), None) => named(name)?,
                 (name, Some(url)) => {
                     let (own_name, url) = parsed(url)?;
                     if own_name != url {
-                        return Err(format!("url names {own_name:?}; expected only http://HOST:PORT"));
+                        return Err(Problem::NameInUrl(own_name));
                     }
                     match name.as_deref().map(|name| (name, present(name))) {
                         None => (own_name, url),
@@ -104,9 +150,7 @@ fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wa
                         Some((_, Some(node))) => (Arc::clone(&node.name), url),
                         Some((name, None)) if *name == *url => (own_name, url),
                         Some((name, None)) if name.contains([':', '=']) => {
-                            return Err(format!(
-                                "{name:?} is no name; expected letters, digits, `_`, `.` and `-`"
-                            ));
+                            return Err(Problem::Name(name.to_owned()));
                         }
                         Some((name, None)) => parsed(&format!("{name}={url}"))?,
                     }
@@ -118,29 +162,28 @@ fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wa
     Ok(Wanted { name, url, replaces })
 }
 
-fn check_length(text: &str) -> Result<(), String> {
+fn check_length(text: &str) -> Result<(), Problem> {
     if text.len() > TEXT_MAX_BYTES {
-        return Err(format!(
-            "a text has {} bytes; expected at most {TEXT_MAX_BYTES}",
-            text.len()
-        ));
+        return Err(Problem::Length(text.len()));
     }
     Ok(())
 }
 
-fn backend(entry: &str, parse: Parse<'_>) -> Result<Backend, String> {
+fn backend(entry: &str, parse: Parse<'_>) -> Result<Backend, Problem> {
     parse(entry).map_err(|error| match error {
-        RingError::BadUrl { problem, .. } => {
-            let entry = service::secrets::hide_passwords(entry);
-            format!("{entry:?}: {problem}; expected http://HOST:PORT or NAME=http://HOST:PORT, without a path")
-        }
-        other => other.to_string(),
+        RingError::BadUrl { problem, .. } => Problem::Url {
+            entry: service::secrets::hide_passwords(entry).to_string(),
+            problem: problem.to_string(),
+        },
+        other => Problem::Backend(other.to_string()),
     })
 }
 
-fn no_such_node(ring: &Layout, name: &str) -> String {
-    let names: Vec<&str> = ring.nodes.iter().map(|node| &*node.name).collect();
-    format!("the ring has no node {name:?}; its nodes are {}", names.join(", "))
+fn no_such_node(ring: &Layout, name: &str) -> UnknownNode {
+    UnknownNode {
+        name: name.to_owned(),
+        known: ring.nodes.iter().map(|node| Arc::clone(&node.name)).collect(),
+    }
 }
 
 fn stays(wanted: &[Wanted], name: &str) -> bool {
@@ -148,46 +191,38 @@ fn stays(wanted: &[Wanted], name: &str) -> bool {
 }
 
 /// A leaving node is asked until the change ends, so its URL is not free either.
-fn check_distinct(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), String> {
-    let (Wanted { name, url, .. }, earlier) = (&wanted[index], &wanted[..index]);
-    if stays(earlier, name) {
-        return Err(format!("{name} is listed twice; expected each node once"));
+fn check_distinct(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), Problem> {
+    let (node, earlier) = (&wanted[index], &wanted[..index]);
+    let (name, url) = (Arc::clone(&node.name), Arc::clone(&node.url));
+    if stays(earlier, &name) {
+        return Err(Problem::Twice(name));
     }
-    if let Some(other) = earlier.iter().find(|other| other.url == *url) {
-        return Err(format!(
-            "{name} and {} both have the URL {url}; expected each node once",
-            other.name
-        ));
+    if let Some(other) = earlier.iter().find(|other| other.url == url) {
+        let other = Arc::clone(&other.name);
+        return Err(Problem::SameUrl { name, other, url });
     }
-    match ring
-        .nodes
-        .iter()
-        .find(|node| node.url == *url && !stays(wanted, &node.name))
-    {
-        Some(leaving) => Err(format!(
-            "{url} is the URL of the ring's node {}; expected that name, or another URL. \
-             A node that returns with an empty disk is refilled without a change of the ring",
-            leaving.name
-        )),
+    let mut leaving = ring.nodes.iter().filter(|node| !stays(wanted, &node.name));
+    match leaving.find(|node| node.url == url) {
+        Some(node) => Err(Problem::UrlOfLeaving {
+            url,
+            leaving: Arc::clone(&node.name),
+        }),
         None => Ok(()),
     }
 }
 
-fn check_replacement(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), String> {
+fn check_replacement(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), Problem> {
     let Wanted { name, replaces, .. } = &wanted[index];
-    let Some(old) = replaces else { return Ok(()) };
-    if ring.member(old).is_none() {
-        Err(format!("replaces: {}", no_such_node(ring, old)))
-    } else if ring.member(name).is_some() {
-        Err(format!(
-            "{name} is in the ring already; expected a new name for the node that replaces {old}"
-        ))
-    } else if stays(wanted, old) {
-        Err(format!(
-            "{name} replaces {old}, which is listed too; expected {old} to be left out"
-        ))
+    let Some(old) = replaces.clone() else { return Ok(()) };
+    let name = Arc::clone(name);
+    if ring.member(&old).is_none() {
+        Err(Problem::ReplacesUnknown(no_such_node(ring, &old)))
+    } else if ring.member(&name).is_some() {
+        Err(Problem::ReplacementNotNew { name, old })
+    } else if stays(wanted, &old) {
+        Err(Problem::ReplacedStays { name, old })
     } else if wanted[..index].iter().any(|other| other.replaces == *replaces) {
-        Err(format!("{old} is replaced twice; expected one node in its place"))
+        Err(Problem::ReplacedTwice(old))
     } else {
         Ok(())
     }

@@ -9,7 +9,7 @@
 //! | [`tidying`] | leaves each key on its homes and nowhere else |
 //! | [`progress`] | what every kvfront shows of it |
 //!
-//! All three phases find their work alike: [`trees`] says which leaves differ, and [`listing`] which keys. So whoever drives next does
+//! All three phases find their work alike: [`trees`] says which leaves differ, and [`listing`] which keys. So the next driver does
 //! only what is left. Everything here lies under one document, and ends with it.
 
 mod batches;

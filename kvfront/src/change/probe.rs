@@ -90,7 +90,7 @@ impl Members {
         Ok(Probed { seen, not_empty })
     }
 
-    /// A member at its new URL. It is told the document only once it is known to be that member.
+    /// A member at its new URL. It receives the document only once it is known to be that member.
     async fn ask_moved(&self, front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
         let mut reply = ask_first(front, node).await?;
         if self.incarnation_of(&node.name) != Some(reply.status.incarnation) {
@@ -105,7 +105,7 @@ impl Members {
         Ok(reply)
     }
 
-    /// A node that once was in this cluster may have missed that it left. It is told now, under the name that it had.
+    /// A node that once was in this cluster may have missed that it left. It receives the document now, under the name that it had.
     async fn ask_newcomer(&self, front: &Front, node: &Backend) -> Result<RingReply, Rejection> {
         let document = front.ring.document();
         let reply = ask_first(front, node).await?;
@@ -140,7 +140,7 @@ fn has_left(document: &Document, status: &NodeStatus) -> bool {
     status.peers.is_empty() && document.peers.iter().all(|peer| peer.incarnation != status.incarnation)
 }
 
-/// Whether the node answered under this document. Nobody is told document 1, so a blank node has no epoch under it.
+/// Whether the node answered under this document. Document 1 is never sent, so a blank node has no epoch under it.
 fn is_under(document: &Document, reply: &RingReply) -> bool {
     let is_ours = reply
         .status
@@ -159,7 +159,7 @@ async fn ask_first(front: &Front, node: &Backend) -> Result<RingReply, Rejection
     }
 }
 
-/// With `tell_as`, the node is told this front's document under that name.
+/// With `tell_as`, the node receives this front's document under that name.
 async fn ask(front: &Front, node: &Backend, tell_as: Option<&str>) -> Result<RingReply, Rejection> {
     let adoption = tell_as.and_then(|name| front.ring.adoption_for(name));
     let reply = front.transport.probe(node, adoption).await;

@@ -1,7 +1,7 @@
 //! Which node has a member's name, when this kvfront reaches it at another URL than the document gives.
 //!
-//! An empty node takes whatever name it is told. If `BACKENDS` is out of date, that would make a second node of the name, and two kvfronts
-//! would count different nodes in their quorums. So both URLs are asked before the first is told anything.
+//! An empty node takes any name that it is given. If `BACKENDS` is out of date, that would make a second node of the name, and two kvfronts
+//! would count different nodes in their quorums. So both URLs are asked before the first receives a document.
 
 use std::sync::Arc;
 

@@ -152,7 +152,7 @@ impl Node {
         self.reads.len() + self.changes.len()
     }
 
-    /// Posts a message that was made under `epoch`, and returns the body of a 200. A node that has an older ring document is told the
+    /// Posts a message that was made under `epoch`, and returns the body of a 200. A node that has an older ring document receives the
     /// newest, and gets the message again. That is not sending twice, because it did nothing the first time.
     pub(super) async fn post(
         &self,

@@ -139,7 +139,7 @@ impl Following {
     }
 
     /// Gives up the URL in `BACKENDS` if the node has not answered there under this document, but the remembered node of its name does at
-    /// the document's URL. Any empty node there would take the name, so it is asked before it is told.
+    /// the document's URL. Any empty node there would take the name, so it is asked before it receives the document.
     async fn check_override(&self, node: usize) {
         let (ring, transport) = (&self.front.ring, &self.front.transport);
         let (used, stored) = (&ring.backends()[node], Backend::of(ring.document().members()[node]));
