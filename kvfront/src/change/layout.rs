@@ -172,8 +172,8 @@ fn check_length(text: &str) -> Result<(), Problem> {
 fn backend(entry: &str, parse: Parse<'_>) -> Result<Backend, Problem> {
     parse(entry).map_err(|error| match error {
         RingError::BadUrl { problem, .. } => Problem::Url {
-            entry: service::secrets::hide_passwords(entry).to_string(),
-            problem: problem.to_string(),
+            entry: service::secrets::hide_passwords(entry).into_owned(),
+            problem,
         },
         other => Problem::Backend(other.to_string()),
     })

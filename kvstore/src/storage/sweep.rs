@@ -23,24 +23,26 @@ use super::sweep_state::{Step, Sweep};
 use super::writer::{Writer, not_written};
 
 /// Most keys that one step looks at.
-const VISITED_AT_ONCE: usize = if cfg!(test) { 64 } else { 4_096 };
-/// Most records that one step drops. Requests wait for the step, so it should take about as long as a large batch.
-const DROPPED_AT_ONCE: usize = if cfg!(test) { 2 } else { 512 };
+const VISITED_AT_ONCE: usize = if cfg!(test) { 64 } else { 1_024 };
+/// Most records that one step drops. Requests wait for the step, so it should take only a few milliseconds.
+const DROPPED_AT_ONCE: usize = if cfg!(test) { 2 } else { 64 };
 /// Bytes of the heap that one step compacts.
-const COMPACTED_AT_ONCE: u64 = if cfg!(test) { 1_024 } else { 512 * 1024 };
+const COMPACTED_AT_ONCE: u64 = if cfg!(test) { 1_024 } else { 128 * 1024 };
+/// The pause after a step, as a multiple of the step's time.
+const PAUSE_FACTOR: u32 = 3;
 /// Longest pause between two steps.
-const MAX_PAUSE: Duration = Duration::from_millis(20);
+const MAX_PAUSE: Duration = Duration::from_millis(50);
 /// Pause after a step that failed.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl Store {
-    /// Sweeps whenever partitions are stale, until `shutdown`. Each step is followed by a pause as long as the step, which leaves the
-    /// writer to requests for half of the time.
+    /// Sweeps whenever partitions are stale, until `shutdown`. Each step is followed by a longer pause, which leaves the
+    /// writer to requests for most of the time.
     pub async fn keep_sweeping(&self, shutdown: Shutdown) {
         loop {
             let began = Instant::now();
             let pause = match self.sweep_step().await {
-                Ok(true) => began.elapsed().min(MAX_PAUSE),
+                Ok(true) => (began.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE),
                 Ok(false) => tokio::select! {
                     () = self.has_stale.notified() => Duration::ZERO,
                     () = shutdown.stopped() => return,
