@@ -18,6 +18,9 @@ const READ_EVERY: Duration = Duration::from_secs(5);
 /// Reads before the first order while the system does not respond. Then orders begin anyway, and count its failures.
 const FIRST_ATTEMPTS: u32 = 5;
 
+/// Longest time for all of these.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// The city as last read; `None` until the system has named one.
 pub(crate) type KnownCity = watch::Receiver<Option<Arc<ZonesConfig>>>;
 
@@ -44,19 +47,26 @@ impl CityReader {
 
     /// Reads the city for the first order.
     pub(crate) async fn begin(&mut self, pauses: Pauses, shutdown: &Shutdown) {
-        for attempt in 1..=FIRST_ATTEMPTS {
-            let Some(Err(error)) = shutdown.token().run_until_cancelled(self.read()).await else {
-                return;
-            };
-            if attempt == FIRST_ATTEMPTS {
-                tracing::warn!(
-                    url = self.url,
-                    "the city is unknown, so orders are for Rome until it is read: {error:#}"
-                );
-            } else if !shutdown.sleep(pauses.after(attempt - 1, None, 0.0)).await {
-                return;
+        let first = tokio::time::timeout(FIRST_TIMEOUT, self.read_with_retries(pauses));
+        let error = match shutdown.token().run_until_cancelled(first).await {
+            None | Some(Ok(Ok(()))) => return,
+            Some(Ok(Err(error))) => error,
+            Some(Err(elapsed)) => elapsed.into(),
+        };
+        tracing::warn!(
+            url = self.url,
+            "the city is unknown, so orders are for Rome until it is read: {error:#}"
+        );
+    }
+
+    async fn read_with_retries(&mut self, pauses: Pauses) -> anyhow::Result<()> {
+        for attempt in 0..FIRST_ATTEMPTS - 1 {
+            if self.read().await.is_ok() {
+                return Ok(());
             }
+            tokio::time::sleep(pauses.after(attempt, None, 0.0)).await;
         }
+        self.read().await
     }
 
     /// Reads the city again and again, until its task is aborted.

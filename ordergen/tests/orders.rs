@@ -17,6 +17,7 @@ use domain::zones::ZonesConfig;
 use ordergen::{Config, Pauses, Summary, generate};
 use service::Shutdown;
 use service::settings::try_parse_from;
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -229,11 +230,14 @@ async fn a_server_that_hangs_up_is_tried_again_and_the_stop_is_prompt() {
     let shutdown = Shutdown::new();
     let stop = shutdown.clone();
     let running = tokio::spawn(async move { generate(&config, shutdown, Pauses::default()).await });
-    for _ in 0..3 {
-        tokio::time::timeout(PATIENCE, listener.accept())
+    let mut posts = 0;
+    while posts < 3 {
+        let (mut stream, _) = tokio::time::timeout(PATIENCE, listener.accept())
             .await
             .unwrap()
             .unwrap();
+        // The others are reads of the city.
+        posts += usize::from(stream.read_u8().await.unwrap() == b'P');
     }
     // From here on nobody listens.
     drop(listener);
