@@ -8,9 +8,9 @@ import { causeOf, request } from "/dashboard/request.js";
 
 addWords({
   dispatchers: ["Dispatchers", "Assegnatori (dispatcher)"],
-  "dispatchers.none": ["None runs: orders wait", "Nessuno attivo: gli ordini attendono"],
-  "dispatchers.one": ["1 runs", "1 attivo"],
-  "dispatchers.many": ["{count} run", "{count} attivi"],
+  "dispatchers.none": ["None running: orders wait", "Nessuno attivo: gli ordini attendono"],
+  "dispatchers.one": ["1 running", "1 attivo"],
+  "dispatchers.many": ["{count} running", "{count} attivi"],
   "dispatchers.unlisted": ["At least one runs; it is older, or its clock differs", "Almeno uno attivo; è più vecchio, o il suo orologio differisce"],
   "dispatchers.unknown": ["Not known: {why}", "Non noto: {why}"],
   "dispatchers.host": ["Machine", "Macchina"],

@@ -37,7 +37,7 @@ const WORDS = {
   "map.out": ["Zoom out", "Riduci"],
   "map.fit": ["Show everything", "Mostra tutto"],
   "map.loading": ["Waiting for the gateway …", "In attesa del gateway …"],
-  "map.empty": ["No drones yet. They appear here as soon as the simulator starts.", "Ancora nessun drone. Appaiono qui appena parte il simulatore."],
+  "map.empty": ["No drones yet. They appear here as soon as they report.", "Ancora nessun drone. Appaiono qui appena inviano la posizione."],
   "filters": ["What the map shows", "Che cosa mostra la mappa"],
   "type.light": ["light", "leggero"],
   "type.medium": ["medium", "medio"],

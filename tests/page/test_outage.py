@@ -58,19 +58,19 @@ def test_the_banner_pushes_the_page_down_and_the_light_agrees(page: Page, system
 def test_the_cluster_view_lists_the_dispatchers(page: Page, system: System, tmp_path: Path) -> None:
     page.goto(f"{system.lb}/dashboard#cluster")
     count, rows = page.locator("#dispatchers-count"), page.locator("#dispatchers-table tr")
-    expect(count).to_have_text("1 runs")
+    expect(count).to_have_text("1 running")
     # A dispatcher works without a broker, and nothing listens on that port.
     settings = {"LISTEN": "127.0.0.1:0", "KV_URL": system.kv, "RABBIT_URL": "amqp://127.0.0.1:1"}
     with started([PROGRAM.with_name("dispatcher")], tmp_path / "second.log", settings):
-        expect(count).to_have_text("2 run")
+        expect(count).to_have_text("2 running")
     expect(rows).to_contain_text([re.compile(r"running\d s ago"), re.compile(r"silent\d+ s ago")])
-    expect(count).to_have_text("1 runs")
+    expect(count).to_have_text("1 running")
     check_layouts(page, "dispatchers")
 
     system.call("POST", "/chaos/dispatcher/stop")
-    expect(count).to_have_text("None runs: orders wait")
+    expect(count).to_have_text("None running: orders wait")
     system.call("POST", "/chaos/dispatcher/start")
-    expect(count).to_have_text("1 runs")
+    expect(count).to_have_text("1 running")
     assert request("GET", f"{system.kv}/kv/dispatcher_alive").json()["value"] is True
 
 

@@ -24,10 +24,11 @@ def deliver_twenty(system: System) -> None:
     """Orders of a real fleet: assigned after 2 minutes, picked up after 7 (two after 8), and delivered after 15."""
     placed = time.time() - 1000
     for number in range(20):
-        order = {"id": f"01900000-0000-7000-8000-{number:012}", "status": "delivered", "drone_id": "drone-1"}
+        order_id = f"01900000-0000-7000-8000-{number:012}"
+        order: dict[str, object] = {"id": order_id, "status": "delivered", "drone_id": "drone-1"}
         order |= {"origin": PLACE, "destination": PLACE, "weight": 1, "timestamp": placed}
         order |= {"assigned_at": placed + 120, "picked_up_at": placed + (480 if number < 2 else 420)}
-        system.put_key(f"delivery:{order['id']}", order | {"delivered_at": placed + 900})
+        system.put_key(f"delivery:{order_id}", order | {"delivered_at": placed + 900})
 
 
 def command(*arguments: str, log: str = "[access] GET /stats 200 900.0ms\n") -> "subprocess.CompletedProcess[str]":
