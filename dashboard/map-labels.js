@@ -6,18 +6,19 @@ const HEIGHT_PX = 15;
 
 export class Labels {
   /** @param {CanvasRenderingContext2D} context @param {import("/dashboard/map.js").LiveMap} map */
-  constructor(context, { colour, font }) {
-    Object.assign(this, { context, colour, font, placed: [] });
+  constructor(context, { camera, colour, font }) {
+    Object.assign(this, { context, camera, colour, font, placed: [] });
   }
 
-  /** Writes a name with its middle at (x, y). */
-  add(name, x, y, tone) {
+  /** Writes a name with its middle at (middle, y), or as near as fits into the view. */
+  add(name, middle, y, tone) {
     const { context, placed } = this;
     if (placed.length >= LABELS_MAX) return;
     const letters = [...name];
     const text = letters.length > CHARS_MAX ? `${letters.slice(0, CHARS_MAX - 1).join("")}…` : name;
     context.font = `600 11px ${this.font}`;
     const half = context.measureText(text).width / 2 + 4;
+    const x = Math.max(half, Math.min(this.camera.width - half, middle));
     if (placed.some((other) => Math.abs(other.x - x) < other.half + half && Math.abs(other.y - y) < HEIGHT_PX)) return;
     placed.push({ x, y, half });
     context.fillStyle = this.colour["map-halo"];
