@@ -54,6 +54,8 @@ pub(crate) struct Document {
     pub(crate) title: Option<String>,
     /// What the name of its file or collection suggests.
     pub(crate) role: Option<Role>,
+    /// That name leaves no doubt, as `no-fly.geojson` does. A `zones.geojson` may be a whole city.
+    pub(crate) is_no_fly: bool,
 }
 
 /// What only our own format can say.

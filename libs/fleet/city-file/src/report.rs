@@ -64,6 +64,7 @@ pub enum NoteKind {
     Removed,
     NoChargers,
     ChargerOutside,
+    ChargerClosed,
     NoZoneNear,
     OutsideArea,
     NearArea,
@@ -92,6 +93,7 @@ impl NoteKind {
             Self::Removed => "Removed from the current city, or changed",
             Self::NoChargers => "No chargers are given, so drones charge at these points of the grid",
             Self::ChargerOutside => "Chargers outside the area, which are used all the same",
+            Self::ChargerClosed => "Chargers that cannot be used while a zone over them applies",
             Self::NoZoneNear => {
                 "No zone of the files is in or near the area; for another city, add a file with its area"
             }

@@ -52,7 +52,7 @@ impl<'a> Choice<'a> {
         let mut sizes = Vec::new();
         for (index, surface) in found.surfaces.iter().enumerate() {
             *counts.entry(surface.document).or_default() += 1;
-            if surface.role.is_none() && found.documents[surface.document].role != Some(Role::Zone) {
+            if surface.role.is_none() && may_be_area(found, surface) {
                 sizes.push((index, km2_of(&surface.outlines)));
             }
         }
@@ -183,6 +183,18 @@ impl<'a> Choice<'a> {
     fn doubt(&self, index: usize) -> Error {
         Reason::Ambiguous.at(&self.surface(index).place)
     }
+}
+
+/// In a file that is named after zones, only chargers in the same file make a polygon the area.
+fn may_be_area(found: &Found, surface: &Surface) -> bool {
+    let document = &found.documents[surface.document];
+    let has_chargers = || {
+        found
+            .chargers
+            .first()
+            .is_some_and(|(place, _)| place.file == surface.place.file)
+    };
+    !document.is_no_fly && (document.role != Some(Role::Zone) || has_chargers())
 }
 
 fn is_most(points: impl ExactSizeIterator<Item = Point>, test: impl Fn(Point) -> bool) -> bool {

@@ -45,7 +45,7 @@ pub(crate) fn city(mut found: Found, current: &ZonesConfig, options: &Options) -
     let no_fly = NoFly::new(zones).map_err(|error| origins.locate(error.into()))?;
 
     let mut city = site.grid;
-    if !chargers.is_empty() && chargers != city.chargers {
+    if !chargers.is_empty() {
         let described = City {
             name: None,
             bounds: city.bounds,
@@ -65,6 +65,11 @@ pub(crate) fn city(mut found: Found, current: &ZonesConfig, options: &Options) -
     }
     city.check().map_err(|error| origins.locate(error))?;
 
+    for (charger, place) in city.chargers.iter().zip(&origins.chargers) {
+        if city.no_fly.closes(charger.pos) {
+            found.notes.add(NoteKind::ChargerClosed, place);
+        }
+    }
     note_removed(&mut found.notes, current, &city);
     for (place, _) in found.ends.iter().filter(|(_, end)| *end < options.now) {
         found.notes.add(NoteKind::Outdated, place);

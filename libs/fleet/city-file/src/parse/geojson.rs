@@ -143,7 +143,7 @@ fn why_ignored(reader: &Reader, shapes: &Shapes, properties: &Object<'_>, stated
         Stated::Unknown(_) => Some("a point of an unknown kind"),
         Stated::Nothing if properties.has("@relations") => Some("a label of OpenStreetMap"),
         Stated::Nothing if drawn_as(properties) == "text" => Some("a text"),
-        Stated::Nothing if reader.document_role() == Some(Role::Zone) && !properties.has("slots") => {
+        Stated::Nothing if reader.is_in_no_fly_file() && !properties.has("slots") => {
             Some("a point without a radius in a file of zones")
         }
         Stated::Nothing => None,
@@ -172,6 +172,13 @@ fn add_polygons(
         labels: properties.text("identifier").into_iter().collect(),
         ..Surface::default()
     };
+    if surface.role == Some(Role::Area) && (role.is_none() || !roles::is_explicit(properties)) {
+        if reader.is_in_no_fly_file() {
+            surface.role = None;
+        } else {
+            reader.note(NoteKind::AreaChosen, place, "its name or another property says so");
+        }
+    }
     if shapes.has_heights {
         surface.remarks.insert(NoteKind::HeightsIgnored);
     }

@@ -96,6 +96,7 @@ fn describe(object: &Object<'_>, place: &Place) -> Document {
     let of_name = name.as_deref().and_then(roles::of_file_name);
     Document {
         role: roles::of_file_name(stem).or(of_name),
+        is_no_fly: roles::is_no_fly(stem) || name.as_deref().is_some_and(roles::is_no_fly),
         // QGIS names a collection after its file.
         title: name.filter(|name| of_name.is_none() && name != stem),
     }

@@ -2,6 +2,7 @@
 
 use domain::city::Outline;
 use domain::geo::{Bounds, Point};
+use domain::no_fly::Period;
 use domain::zones::ZonesConfig;
 
 use super::geometry::{self, Budget};
@@ -19,6 +20,7 @@ const FIELDS: [&str; 12] = [
 ];
 const CHARGER_FIELDS: [&str; 6] = ["name", "pos", "lat", "lon", "lng", "slots"];
 const SURFACE_FIELDS: [&str; 6] = ["name", "vertices", "holes", "center", "radius_m", "valid"];
+const PERIOD_FIELDS: [&str; 3] = ["from", "until", "weekly"];
 
 const POINT: &str = "a place such as {\"lat\": 46.95, \"lon\": 7.44}";
 const BOUNDS: &str = "lat_min below lat_max and lon_min below lon_max, in degrees";
@@ -147,20 +149,29 @@ fn read_charger(reader: &mut Reader, charger: &Object<'_>, place: &Place) -> Res
 
 fn read_surface(reader: &mut Reader, entry: &Object<'_>, role: Role, place: &Place) -> Result<(), Reason> {
     reader.check_members(entry, &SURFACE_FIELDS, &SURFACE_FIELDS, place)?;
-    let periods = entry
-        .get("valid")
-        .map(|list| list.one_or_more("periods of one zone", PERIODS_MAX));
-    let periods = periods.transpose()?.unwrap_or_default().into_iter();
-    let valid = periods.map(|period| period.parse("a period with from and until in Unix seconds, and weekly windows"));
     let surface = Surface {
         place: place.clone(),
         role: Some(role),
         outlines: vec![outline(entry, &mut reader.budget)?],
-        valid: valid.collect::<Result<_, _>>()?,
+        valid: periods(reader, entry, place)?,
         ..Surface::default()
     };
     reader.add_surface(surface);
     Ok(())
+}
+
+fn periods(reader: &mut Reader, zone: &Object<'_>, place: &Place) -> Result<Vec<Period>, Reason> {
+    let Some(list) = zone.get("valid") else {
+        return Ok(Vec::new());
+    };
+    let period = |node: &Node<'_>| {
+        reader.check_members(&node.object()?, &PERIOD_FIELDS, &PERIOD_FIELDS, place)?;
+        node.parse("a period with from and until in Unix seconds, and weekly windows")
+    };
+    list.one_or_more("periods of one zone", PERIODS_MAX)?
+        .iter()
+        .map(period)
+        .collect()
 }
 
 fn outline(entry: &Object<'_>, budget: &mut Budget) -> Result<Outline, Reason> {

@@ -11,7 +11,7 @@ use super::geometry::Budget;
 use super::json::{Node, Object};
 use crate::FEATURES_MAX;
 use crate::error::{Error, Reason};
-use crate::found::{Document, Found, Role, Surface};
+use crate::found::{Document, Found, Surface};
 use crate::place::Place;
 use crate::report::NoteKind;
 
@@ -35,9 +35,9 @@ impl Reader {
         within("documents", self.found.documents.len())
     }
 
-    /// What the name of the present document suggests.
-    pub(super) fn document_role(&self) -> Option<Role> {
-        self.found.documents.last()?.role
+    /// Whether the name of the present document says that it holds no-fly zones.
+    pub(super) fn is_in_no_fly_file(&self) -> bool {
+        self.found.documents.last().is_some_and(|document| document.is_no_fly)
     }
 
     /// Counts a feature, and returns its place with the name among its `properties`.

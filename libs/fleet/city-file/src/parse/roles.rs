@@ -35,10 +35,21 @@ pub(super) enum Stated {
     Nothing,
 }
 
+/// Whether a name has a part such as "no-fly".
+pub(super) fn is_no_fly(name: &str) -> bool {
+    let name = normal(name);
+    ZONE_PARTS.iter().any(|part| name.contains(part))
+}
+
+/// Whether the role of a feature, if it has one, is stated by the property that is meant for it.
+pub(super) fn is_explicit(properties: &Object<'_>) -> bool {
+    OWN_KEYS.iter().any(|key| properties.has(key))
+}
+
 fn of_word(word: &str) -> Option<Role> {
     let word = normal(word);
     let is_among = |words: &[&str]| words.iter().any(|known| normal(known) == word);
-    if is_among(&ZONE) || ZONE_PARTS.iter().any(|part| word.contains(part)) {
+    if is_among(&ZONE) || is_no_fly(&word) {
         Some(Role::Zone)
     } else if is_among(&AREA) {
         Some(Role::Area)

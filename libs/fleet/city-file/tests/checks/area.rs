@@ -125,3 +125,29 @@ fn a_real_place_that_looks_exchanged_is_only_reported() {
     let import = in_rome(&collection(&[cairo, zone("Alexandria", square(29.95, 31.2, 0.01))])).unwrap();
     assert!(items(&import, NoteKind::OutsideArea)[0].ends_with("inside with latitude and longitude exchanged"));
 }
+
+#[test]
+fn the_name_of_a_file_decides_only_as_far_as_it_is_clear() {
+    let city = collection(&[plain(square(7.3, 46.9, 0.2)), plain(point(7.31, 46.91))]);
+    let whole = read(&[source("zones.geojson", &city)], &rome()).unwrap().city;
+    assert_eq!((whole.area.len(), whole.chargers.len()), (1, 1));
+    assert_eq!(read(&[source("no_fly.geojson", &city)], &rome()).unwrap().city, rome());
+
+    let vague = feature(square(7.41, 46.96, 0.005), json!({"category": "city"}));
+    assert_eq!(items(&in_rome(&vague).unwrap(), NoteKind::AreaChosen).len(), 1);
+    let zones = read(&[source("restricted.geojson", &vague)], &bern()).unwrap().city;
+    assert_eq!((zones.no_fly.zones().len(), zones.area), (1, bern().area));
+}
+
+#[test]
+fn a_timed_zone_may_cover_a_charger() {
+    let fair = feature(
+        point(7.395, 46.945),
+        json!({"radius": 200, "valid_until": "2030-08-01T00:00Z"}),
+    );
+    let import = in_bern(&fair).unwrap();
+    assert_eq!(
+        items(&import, NoteKind::ChargerClosed),
+        ["the current city, chargers[0] \"West\""]
+    );
+}
