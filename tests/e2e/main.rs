@@ -13,6 +13,7 @@
 //! - `history`: ended orders go to PostgreSQL while gateways die.
 //! - `on_etcd`: the whole system, TLS and clocks with etcd as the engine.
 //! - `no_fly`: no drone flies over a no-fly zone.
+//! - `city_files`: `up --city` and `dronedispatch city`.
 //! - `twice`: every order is sent twice while programs die.
 //! - `traces`: each order has a single trace.
 //! - `examples`: the example programs of the manual.
@@ -21,6 +22,7 @@
 //! - `register`: the KV alone. A checker verifies every answer while one node after the other has a fault.
 
 mod backup;
+mod city_files;
 mod contract;
 mod examples;
 mod faults;

@@ -29,22 +29,22 @@ const DELIVERED_WITHIN: Duration = Duration::from_secs(90);
 
 /// Where drones were seen.
 #[derive(Debug, Default)]
-struct Sightings {
+pub(crate) struct Sightings {
     /// For each order, the drones that moved with it.
-    orders: BTreeSet<String>,
+    pub(crate) orders: BTreeSet<String>,
     count: usize,
     /// Drones that were seen over a zone.
-    inside: Vec<String>,
+    pub(crate) inside: Vec<String>,
 }
 
 /// Checks every drone position written to the KV, until it is dropped.
-struct Lookout {
+pub(crate) struct Lookout {
     seen: Arc<Mutex<Sightings>>,
     looking: JoinHandle<()>,
 }
 
 impl Lookout {
-    fn start(kv: &Kv, no_fly: &NoFly) -> Self {
+    pub(crate) fn start(kv: &Kv, no_fly: &NoFly) -> Self {
         let seen: Arc<Mutex<Sightings>> = Arc::default();
         let (kv, no_fly, shared) = (kv.clone(), no_fly.clone(), Arc::clone(&seen));
         let looking = tokio::spawn(async move {
@@ -67,7 +67,7 @@ impl Lookout {
         Self { seen, looking }
     }
 
-    fn seen(&self) -> MutexGuard<'_, Sightings> {
+    pub(crate) fn seen(&self) -> MutexGuard<'_, Sightings> {
         lock(&self.seen)
     }
 }

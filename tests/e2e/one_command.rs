@@ -27,11 +27,16 @@ pub(crate) struct Up {
 
 impl Up {
     pub(crate) fn start(data: &Path, flags: &[&str]) -> Self {
+        Self::start_with(data, flags, &[])
+    }
+
+    pub(crate) fn start_with(data: &Path, flags: &[&str], settings: &[(&str, &str)]) -> Self {
         let begun = Instant::now();
         let mut child = Command::new(program("dronedispatch"))
             .args(["up", "--port-base", "0", "--data-dir"])
             .arg(data)
             .args(flags)
+            .envs(settings.iter().copied())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
@@ -53,6 +58,12 @@ impl Up {
             lines,
             up_after: begun.elapsed(),
         }
+    }
+
+    /// The URL of kvfront. It is printed once, so ask once.
+    pub(crate) fn kv_url(&self) -> String {
+        let url = |line: String| Some(line.strip_prefix("  KV")?.trim().split_once("/kv/")?.0.to_owned());
+        self.lines.iter().find_map(url).expect("it names the KV")
     }
 
     pub(crate) fn stop(&mut self) -> Duration {
