@@ -43,6 +43,8 @@ pub enum Command {
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Certs(Box<operator_tools::certs::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    City(Box<operator_tools::city::Args>),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Doctor(Box<operator_tools::doctor::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Kv(Box<operator_tools::kv::Args>),
@@ -95,6 +97,10 @@ pub struct UpArgs {
     /// Run only the key-value store. The distributor and the workflow service accept a restore, and do nothing else
     #[arg(long)]
     pub kv_only: bool,
+
+    /// Start in the city of this file: GeoJSON, ED-269 or ED-318; repeat it for several. See docs/city.md
+    #[arg(long, value_name = "FILE", conflicts_with = "kv_only")]
+    pub city: Vec<PathBuf>,
 
     /// Synthetic orders
     #[arg(long, env = "ORDERS", default_value = "bursty", value_enum, value_name = "KIND")]

@@ -49,6 +49,7 @@ pub fn main() -> ExitCode {
         Command::Key(args) => return operator_tools::keys::main(&args),
         Command::Audit(args) => return operator_tools::audit::main(&args),
         Command::Certs(args) => return operator_tools::certs::main(&args),
+        Command::City(args) => return operator_tools::city::main(&args),
         Command::Doctor(args) => return operator_tools::doctor::main(&args),
         Command::Kv(args) => return operator_tools::kv::main(&args),
         Command::Receive(args) => return operator_tools::receive::main(&args),

@@ -1,6 +1,7 @@
 //! Runs every service in one process, connected as in `compose.yml`, and stops them in an order that loses
 //! nothing.
 
+mod city;
 mod kv;
 mod optional;
 
@@ -125,6 +126,7 @@ async fn stop_layers(layers: Vec<Layer>, deadline: Instant) {
 /// # Errors
 /// When a port, the data folder or a setting cannot be used, or when a service ends by itself.
 pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
+    let starting_city = city::read(args)?;
     let _lock = lock_data_dir(&args.data_dir)?;
     let args = &security::with_secret(args)?;
     args.door.warn_if_open(args.bind);
@@ -183,6 +185,10 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
     };
     if state.is_running() && !args.kv_only && is_half_restored(&client, &kv_url).await {
         state = SystemState::HalfRestored;
+    }
+    if let Some(starting_city) = starting_city.filter(|_| state.is_running()) {
+        let stored = Box::pin(city::store(starting_city, args, &access, &kv_urls));
+        state = until_end(&mut layers, &shutdown, stored).await?;
     }
     // New layers come first, because layers are stopped from first to last.
     if state.is_running() && args.kv_only {

@@ -1,6 +1,7 @@
 //! Tools for operators. Each tool has settings (`Args`, for clap) and a `main` that returns the exit code.
 //!
 //! - [`doctor`]: finds problems and says what to do.
+//! - [`city`]: sets, checks and shows the city.
 //! - [`keys`]: API keys. [`audit`]: the audit log. [`certs`]: certificates for TLS between services.
 //! - [`kv`]: the KV from the command line. [`backup`]: a whole installation to a file, and back.
 //! - [`ring`]: adds, removes and replaces nodes of the KV.
@@ -14,6 +15,7 @@
 pub mod audit;
 pub mod backup;
 pub mod certs;
+pub mod city;
 pub mod compose;
 pub mod doctor;
 pub mod gateway;

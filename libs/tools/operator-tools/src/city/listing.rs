@@ -1,0 +1,48 @@
+//! The chargers and zones of a city, for a terminal.
+
+use domain::city::Charger;
+use domain::no_fly::NoFlyZone;
+use domain::zones::ZonesConfig;
+use service::clock::unix_sec;
+use service::visible::visible_in_line;
+
+/// Most lines of one list.
+const LINES_MAX: usize = 40;
+
+pub(super) fn of(city: &ZonesConfig) -> String {
+    let now = unix_sec();
+    let zones = city.no_fly.zones().iter().map(|zone| zone_line(zone, now));
+    list("Chargers", city.chargers.iter().map(charger_line)) + &list("No-fly zones", zones)
+}
+
+fn list(title: &str, lines: impl ExactSizeIterator<Item = String>) -> String {
+    let rest = match lines.len() {
+        0 => return String::new(),
+        1..=LINES_MAX => String::new(),
+        all => format!("  and {} more; --json lists all\n", all - LINES_MAX),
+    };
+    format!("\n{title}:\n{}{rest}", lines.take(LINES_MAX).collect::<String>())
+}
+
+fn charger_line(charger: &Charger) -> String {
+    let slots = match charger.slots {
+        None => String::new(),
+        Some(0) => ", any number of slots".to_owned(),
+        Some(slots) => format!(", slots: {slots}"),
+    };
+    let (name, pos) = (name(charger.name.as_deref()), charger.pos);
+    format!("  {name}: lat {}, lon {}{slots}\n", pos.lat, pos.lon)
+}
+
+fn zone_line(zone: &NoFlyZone, now: f64) -> String {
+    let when = match (zone.valid.is_empty(), zone.applies(now, now)) {
+        (true, _) => "always",
+        (false, true) => "at certain times, including now",
+        (false, false) => "at certain times, but not now",
+    };
+    format!("  {}: {when}\n", name(zone.name.as_deref()))
+}
+
+fn name(name: Option<&str>) -> String {
+    visible_in_line(name.unwrap_or("(no name)")).into_owned()
+}
