@@ -56,6 +56,7 @@ fn case(name: &str, waiting: usize, fleet: usize, (fetching, loaded): (usize, us
             weight: [2.0, 5.0, 9.0][number % 3],
             priority: None,
             deadline: None,
+            not_before: None,
         };
         Delivery::new(format!("{number:06}"), &new, &zones, 0.0)
     };

@@ -27,6 +27,7 @@ pub mod policy;
 mod presence;
 pub mod rules;
 pub mod scale;
+mod scheduled;
 pub mod silence;
 pub mod store;
 #[cfg(test)]

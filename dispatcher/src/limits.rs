@@ -5,6 +5,9 @@ use std::time::Duration;
 /// Open orders kept in memory; about 2 KiB each. Older ones come first, the rest waits in the KV.
 pub const MIRROR_ORDERS_MAX: usize = 10_000;
 
+/// Orders with a `not_before` in the future whose ids are kept in memory; about 200 bytes each.
+pub const SCHEDULED_MAX: usize = 500_000;
+
 /// Drones kept in memory.
 pub const MIRROR_DRONES_MAX: usize = 10_000;
 

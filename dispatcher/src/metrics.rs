@@ -25,6 +25,7 @@ struct KindLabel {
 #[derive(Debug, Clone)]
 pub struct DispatchMetrics {
     orders: Family<StatusLabel, Gauge>,
+    scheduled: Gauge,
     drones: Family<StatusLabel, Gauge>,
     invalid_drones: Gauge,
     /// Invalid versions of drone records that were read.
@@ -60,6 +61,7 @@ impl DispatchMetrics {
     pub fn new(metrics: &Metrics) -> Self {
         Self {
             orders: metrics.register("orders", "Open orders by status", Family::default()),
+            scheduled: metrics.register("scheduled_orders", "Open orders that are not due yet", Gauge::default()),
             drones: metrics.register("drones", "Drones by status", Family::default()),
             invalid_drones: metrics.register(
                 "invalid_drones",
@@ -140,6 +142,10 @@ impl DispatchMetrics {
 
     pub(crate) fn set_invalid_drones(&self, count: usize) {
         self.invalid_drones.set(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+
+    pub(crate) fn set_scheduled(&self, count: usize) {
+        self.scheduled.set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
     pub(crate) fn set_drones(&self, counts: &BTreeMap<DroneStatus, usize>) {

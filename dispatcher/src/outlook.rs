@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use domain::delivery::{Delivery, Leg, Outlook};
+use domain::delivery::{Delivery, Leg, Outlook, WAITS_FOR_ITS_TIME};
 use domain::drone::Drone;
 use domain::energy::loaded_and_home_km;
 use domain::zones::ZonesConfig;
@@ -43,6 +43,18 @@ fn without_way() -> Outlook {
     Outlook {
         waits_for: Some("no way around the no-fly zones".to_owned()),
         ..Outlook::default()
+    }
+}
+
+/// The outlook of an order that is not due yet: a drone of its class starts at that time from the nearest charge point.
+#[must_use]
+pub fn scheduled(order: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Outlook {
+    let after = |km: f64| order.due_at() + rules.pace.clock_sec(km / rules.pace.km_per_min(order.drone_type()));
+    let pickup_km = zones.nearest_charge(order.origin).map_or(0.0, |(_, km)| km);
+    Outlook {
+        pickup_at: Some(after(pickup_km)),
+        delivery_at: Some(after(pickup_km + zones.way_km(order.origin, order.destination))),
+        waits_for: Some(WAITS_FOR_ITS_TIME.to_owned()),
     }
 }
 
@@ -192,7 +204,7 @@ impl<'a> Schedule<'a> {
         }
         let pickup_km = self.snapshot.zones.way_km(forecast.at, order.origin);
         let home_km = loaded_and_home_km(order.origin, order.destination, self.snapshot.zones);
-        let waited_sec = self.snapshot.now - order.timestamp;
+        let waited_sec = self.snapshot.now - order.due_at();
         match check(forecast.battery_pct, pickup_km, home_km, waited_sec, rules) {
             Err(Unfit::TooFar) => format!(
                 "no {class} drone near; one that is {pickup_km:.0} km away may come {} s after the order",

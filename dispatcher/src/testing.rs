@@ -55,6 +55,7 @@ pub(crate) fn order(id: &str, origin: Point, weight: f64) -> Delivery {
         weight,
         priority: None,
         deadline: None,
+        not_before: None,
     };
     Delivery::new(id.to_owned(), &order, &zones(), 0.0)
 }

@@ -71,7 +71,7 @@ impl Traces {
     /// Logs a completed step in the order's trace context.
     pub(crate) fn log(&self, event: DeliveryEvent, record: &Delivery) {
         let (delivery, drone) = (&record.id, &record.drone_id);
-        let since = |at: Option<f64>| at.map(|at| (at - record.timestamp).max(0.0));
+        let since = |at: Option<f64>| at.map(|at| (at - record.due_at()).max(0.0));
         Scope::new(context_of(record), &self.tracer).run(|| match event {
             DeliveryEvent::DeliveryAssigned => {
                 tracing::info!(delivery, drone, waited_sec = since(record.assigned_at), "assigned");

@@ -42,6 +42,7 @@ fn store_order(kv: &FakeKv, id: &str) -> Delivery {
         weight: 1.0,
         priority: None,
         deadline: None,
+        not_before: None,
     };
     let record = Delivery::new(id.to_owned(), &order, &ZonesConfig::rome(2, 2).unwrap(), 0.0);
     kv.set(

@@ -73,6 +73,7 @@ impl Orders {
             weight,
             priority: None,
             deadline: None,
+            not_before: None,
         }
     }
 }

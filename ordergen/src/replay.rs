@@ -16,7 +16,7 @@ const ORDERS_MAX: usize = 1_000_000;
 const TIMES: [&str; 3] = ["at_sec", "timestamp", "time"];
 
 /// The fields of an order that are read.
-const FIELDS: [&str; 11] = [
+const FIELDS: [&str; 12] = [
     "at_sec",
     "timestamp",
     "time",
@@ -27,6 +27,7 @@ const FIELDS: [&str; 11] = [
     "weight",
     "priority",
     "deadline",
+    "not_before",
     "idempotency_key",
 ];
 
@@ -114,6 +115,13 @@ mod tests {
             writeln!(file, "{line}").unwrap();
         }
         file
+    }
+
+    #[test]
+    fn an_order_keeps_its_times() {
+        let line = r#"{ORDER,"notBefore":1800000000,"deadline":1800000600}"#;
+        let order = read(file(&[line]).path(), false).unwrap().0.remove(0).order;
+        assert_eq!((order.not_before, order.deadline), (Some(1.8e9), Some(1_800_000_600.0)));
     }
 
     #[test]

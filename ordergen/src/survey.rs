@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use domain::delivery::DeliveryStatus;
-use domain::order::NewOrder;
+use domain::order::{NewOrder, due_at};
 use http_client::{Client, StatusCode, Url};
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
@@ -125,6 +125,7 @@ pub(crate) fn content_of(order: &NewOrder) -> u64 {
     numbers.map(|number| (number + 0.0).to_bits()).hash(&mut hasher);
     order.priority.unwrap_or_default().hash(&mut hasher);
     order.deadline.map(f64::to_bits).hash(&mut hasher);
+    order.not_before.map(f64::to_bits).hash(&mut hasher);
     hasher.finish()
 }
 
@@ -197,7 +198,7 @@ impl Survey<'_> {
             let since_ms = open.iter().filter_map(|id| ms_of(id)).min().unwrap_or_default();
             self.each(since_ms, |record| {
                 let since_order = |at: Option<f64>| {
-                    let sec = at? - record.timestamp?;
+                    let sec = at? - due_at(record.timestamp?, record.order.not_before);
                     Duration::try_from_secs_f64(sec.max(0.0)).ok()
                 };
                 if let Some(took) = since_order(record.assigned_at)
@@ -297,6 +298,7 @@ mod tests {
             weight,
             priority,
             deadline: None,
+            not_before: None,
         };
         assert_eq!(
             content_of(&order(1.0, None)),

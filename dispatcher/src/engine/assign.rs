@@ -135,7 +135,7 @@ impl Engine {
             if matches!(attempt.outcome, Outcome::Done) {
                 // A swapped order was assigned before.
                 if delivery.record.assigned_at.is_none_or(|at| at >= now) {
-                    let waited_sec = (now - delivery.record.timestamp).max(0.0);
+                    let waited_sec = (now - delivery.record.due_at()).max(0.0);
                     self.parts.metrics.assign_seconds.observe(waited_sec);
                 } else if step == Step::Assign {
                     self.parts.metrics.swaps.inc();

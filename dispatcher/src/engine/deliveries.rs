@@ -215,7 +215,7 @@ impl Engine {
 
     fn note_end(&self, delivery: &Delivery) {
         if delivery.status == DeliveryStatus::Delivered {
-            let seconds = delivery.delivered_at.map_or(0.0, |at| at - delivery.timestamp);
+            let seconds = delivery.delivered_at.map_or(0.0, |at| at - delivery.due_at());
             self.parts.metrics.deliver_seconds.observe(seconds.max(0.0));
         }
     }

@@ -38,6 +38,7 @@ use crate::outlook;
 use crate::policy::Policy;
 use crate::rules::Rules;
 use crate::scale;
+use crate::scheduled::Scheduled;
 use crate::store::Store;
 use crate::traces::Traces;
 
@@ -48,6 +49,7 @@ mod outlooks;
 mod reach;
 mod reconcile;
 mod refresh;
+mod scheduled;
 mod snapshot;
 mod take_back;
 
@@ -76,6 +78,7 @@ pub struct Engine {
     /// The city with the no-fly zones that are in force.
     zones: Arc<ZonesConfig>,
     mirror: Mirror,
+    scheduled: Scheduled,
     zones_due: Timer,
     fleet_due: Timer,
     sweep_due: Timer,
@@ -121,6 +124,7 @@ impl Engine {
             zones: Arc::clone(&city.snapshot().in_force),
             city,
             mirror: Mirror::default(),
+            scheduled: Scheduled::default(),
             zones_due: Timer::default(),
             fleet_due: Timer::default(),
             sweep_due: Timer::default(),
@@ -159,8 +163,9 @@ impl Engine {
             return Ok(RoundReport::default());
         }
         self.refresh_fleet(hints.drones).await?;
-        self.refresh_orders(hints.orders).await?;
-        if !self.screen().await? {
+        let orders = self.with_due(hints.orders);
+        self.refresh_orders(orders).await?;
+        if !self.set_aside().await? || !self.screen().await? {
             return Ok(RoundReport { again: true });
         }
         self.advance().await?;
@@ -186,10 +191,10 @@ impl Engine {
         self.mirror.watches()
     }
 
-    /// Whether the order `id` is in the queue of those that wait for a drone.
+    /// Whether the order `id` is in the queue of those that wait for a drone, or for their time.
     #[must_use]
     pub fn has_queued(&self, id: &str) -> bool {
-        self.status_of(id) == Some(DeliveryStatus::Pending)
+        self.status_of(id) == Some(DeliveryStatus::Pending) || self.scheduled.contains(id)
     }
 
     /// The status of the order `id` in the mirror; `None` if the mirror does not have it.

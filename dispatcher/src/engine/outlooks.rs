@@ -25,7 +25,7 @@ impl Engine {
         });
         let waiting = waiting.into_iter().filter_map(|(id, outlook)| {
             let record = &self.mirror.orders.get(&id)?.stored.record;
-            let is_due = record.status == DeliveryStatus::Pending && now - record.timestamp >= OUTLOOK_AFTER_SEC;
+            let is_due = record.status == DeliveryStatus::Pending && now - record.due_at() >= OUTLOOK_AFTER_SEC;
             is_due.then_some((record, outlook))
         });
         let told_at = |record: &Delivery| self.mirror.orders.get(&record.id).map_or(0.0, |order| order.told_at);

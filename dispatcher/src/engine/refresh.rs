@@ -114,6 +114,7 @@ impl Engine {
         if self.sweep_due.is_due(now, interval_sec(self.swept)) {
             for entry in self.sweep().await? {
                 if !self.mirror.orders.contains_key(&entry.id)
+                    && !self.scheduled.contains(&entry.id)
                     && self.mirror.orders.len() + wanted.len() < MIRROR_ORDERS_MAX
                 {
                     wanted.insert(entry.id.clone());
@@ -180,6 +181,7 @@ impl Engine {
             let in_range = *id > first && last.as_ref().is_none_or(|last| id <= last);
             !in_range || present.contains(id.as_str())
         });
+        self.scheduled.keep_listed(&first, last.as_deref(), &present);
         self.sweep_after = page.next;
         Ok(listed)
     }

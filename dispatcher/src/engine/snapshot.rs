@@ -20,7 +20,13 @@ impl Engine {
         let fleet = mirror.drones.values().map(|stored| &stored.record);
         let busy = fleet.clone().filter(|drone| drone.status == DroneStatus::Busy);
         let held: HashSet<&str> = busy.filter_map(|drone| drone.current_delivery.as_deref()).collect();
-        let pending = mirror.pending();
+        let mut pending: Vec<_> = (mirror.pending())
+            .filter(|order| free_to_touch(&order.id) && !held.contains(order.id.as_str()))
+            .collect();
+        // An order that was placed ahead of its time queues from that time.
+        if pending.iter().any(|order| order.not_before.is_some()) {
+            pending.sort_by(|a, b| a.due_at().total_cmp(&b.due_at()));
+        }
         let flights = || mirror.flights().map(|(stored, drone)| (&stored.record, drone));
         let swappable = flights().filter(|(order, drone)| {
             wants_swaps
@@ -31,9 +37,7 @@ impl Engine {
         Snapshot {
             now,
             zones: &self.zones,
-            pending: pending
-                .filter(|order| free_to_touch(&order.id) && !held.contains(order.id.as_str()))
-                .collect(),
+            pending,
             drones: fleet
                 .filter(|drone| !drone.stranded && free_to_touch(&drone.id) && !claimed.contains(drone.id.as_str()))
                 .collect(),

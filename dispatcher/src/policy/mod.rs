@@ -149,7 +149,7 @@ pub fn fitness(drone: &Drone, order: &Delivery, now: f64, zones: &ZonesConfig, r
     } else {
         straight_km
     };
-    check(drone.battery, pickup_km, loaded_km, now - order.timestamp, rules)?;
+    check(drone.battery, pickup_km, loaded_km, now - order.due_at(), rules)?;
     Ok(score(drone, order, pickup_km, zones, rules))
 }
 

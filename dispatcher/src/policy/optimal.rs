@@ -177,7 +177,7 @@ impl<'a> City<'a> {
                     loaded_and_home_km,
                     home_km,
                     loaded_detour_km: loaded_and_home_km - home_km - record.origin.distance_km(record.destination),
-                    waited_sec: (snapshot.now - record.timestamp).max(0.0),
+                    waited_sec: (snapshot.now - record.due_at()).max(0.0),
                     weight,
                 }
             })

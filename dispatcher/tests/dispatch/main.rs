@@ -20,6 +20,7 @@ mod orders;
 mod outlooks;
 mod reach;
 mod reconcile;
+mod scheduled;
 mod starvation;
 mod support;
 mod swaps;

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use clock::Timestamp;
 use domain::delivery::{DeliveryStatus, HistoryEntry};
 use domain::drone::DroneStatus;
+use domain::order::due_at;
 use domain::removed::Removed;
 use serde::Deserialize;
 use slo::report::Line;
@@ -43,6 +44,7 @@ struct Order {
     failed_at: Option<f64>,
     cancelled_at: Option<f64>,
     deadline: Option<f64>,
+    not_before: Option<f64>,
     reference: Option<String>,
     reason: Option<String>,
     #[serde(default)]
@@ -136,7 +138,7 @@ impl<'a> Tally<'a> {
         #[expect(clippy::cast_possible_truncation, reason = "minutes for people")]
         let minutes = |at: Option<f64>| {
             at.filter(|_| happened(at))
-                .map(|at| ((at - order.timestamp) / 60.0) as f32)
+                .map(|at| ((at - due_at(order.timestamp, order.not_before)) / 60.0) as f32)
         };
         let (delivered, failed, cancelled) = (
             happened(order.delivered_at),
@@ -220,6 +222,7 @@ impl<'a> Tally<'a> {
         let by_then = |at: Option<f64>| at.filter(|at| *at <= end_sec);
         let order = slo::Order {
             timestamp: order.timestamp,
+            not_before: order.not_before,
             assigned_at: by_then(order.assigned_at),
             picked_up_at: by_then(order.picked_up_at),
             delivered_at: by_then(order.delivered_at),

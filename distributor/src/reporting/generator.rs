@@ -7,10 +7,11 @@ use std::time::Duration;
 use clock::Timestamp;
 use db::{Database, DbError};
 use distributor_api::subscription::ReportType;
-use domain::keys::{DELIVERY_PREFIX, DRONE_PREFIX, REMOVED_DELIVERIES};
+use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, DUE_PREFIX, REMOVED_DELIVERIES};
 use error::{Cause, Error, Result};
 use kv_api::RawValue;
 use kv_client::Kv;
+use serde::de::IgnoredAny;
 use service::auth::{DEFAULT_TENANT, belongs_to};
 use slo::Spec;
 use tokio::sync::Semaphore;
@@ -118,7 +119,7 @@ impl Generator {
         Ok((reports, tally.diagnostics().clone()))
     }
 
-    /// Counts a tenant's orders that were placed between two times.
+    /// Counts a tenant's orders that were placed between two times, or earlier but not due before.
     async fn count(&self, tally: &mut Tally<'_>, owner: &str, placed: Range<Timestamp>) -> Result<()> {
         if let Some(removed) = self.kv.get(REMOVED_DELIVERIES).await.map_err(unavailable)? {
             tally.note_removed(&removed.value);
@@ -140,6 +141,29 @@ impl Generator {
                 }
             }
             after = after.filter(|next| *next < end && tally.has_room());
+        }
+        self.count_scheduled(tally, owner, placed.start).await
+    }
+
+    /// Counts a tenant's orders that were placed before `start` for a time after it.
+    async fn count_scheduled(&self, tally: &mut Tally<'_>, owner: &str, start: Timestamp) -> Result<()> {
+        let first_counted = key_of_time(start);
+        let mut after = Some(keys::due(start.as_millis() as f64 / 1_000.0, ""));
+        while let Some(from) = after.take().filter(|_| tally.has_room()) {
+            let page = self.kv.scan::<IgnoredAny>(DUE_PREFIX, Some(&from), PAGE, false);
+            let page = page.await.map_err(unavailable)?;
+            after.clone_from(&page.next);
+            let records = page
+                .into_good()
+                .filter_map(|item| keys::indexed_id(&item.key).map(keys::delivery));
+            let earlier: Vec<String> = records.filter(|key| *key < first_counted).collect();
+            for found in self.kv.get_many::<Box<RawValue>>(earlier).await.map_err(unavailable)? {
+                let order = found.map_err(unavailable)?;
+                if let Some(order) = order.filter(|order| belongs_to(order.value.get(), owner)) {
+                    tally.add(order.value.get());
+                    tokio::task::yield_now().await;
+                }
+            }
         }
         Ok(())
     }

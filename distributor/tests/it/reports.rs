@@ -107,6 +107,32 @@ async fn a_report_comes_by_schedule_and_on_demand() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_report_counts_an_order_that_was_placed_long_before_its_time() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    let asked = subscription("asked", "ON_DEMAND", &["PERFORMANCE_REPORT"], &receiver);
+    assert_eq!(
+        distributor.call(Method::POST, "/reporting/subscribe", asked).await.0,
+        201
+    );
+    let (id, due_at) = (
+        "01900000-0000-7000-8000-000000000000",
+        service::clock::unix_sec() - 60.0,
+    );
+    let record = json!({ "id": id, "status": "delivered", "timestamp": 1.7e9, "not_before": due_at, "delivered_at": due_at + 30.0 });
+    distributor.kv.set(&domain::keys::delivery(id), &record);
+    distributor.kv.set(&domain::keys::due(due_at, id), &true);
+    let demand = json!({ "subscription_id": "asked", "report_type": "PERFORMANCE_REPORT" });
+    assert_eq!(
+        distributor.call(Method::POST, "/reporting/deliver", demand).await.0,
+        202
+    );
+    let report = receiver.wait_for(1).await.remove(0).body;
+    assert_eq!(report["data"]["orders"]["delivered"], 1, "{report}");
+    assert!(report.to_string().contains(":0.5"), "it took half a minute: {report}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_programs_submit_reaches_who_listens() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;

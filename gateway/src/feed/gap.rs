@@ -11,6 +11,7 @@ use std::time::Duration;
 use dispatch_policies::{Bounds, Work};
 use domain::drone::DroneType;
 use domain::geo::Point;
+use domain::order::due_at;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,10 +27,18 @@ const RENEW_SEC: f64 = 1.0;
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub(super) struct Trip {
     timestamp: f64,
+    #[serde(default)]
+    not_before: Option<f64>,
     delivered_at: f64,
     origin: Point,
     destination: Point,
     weight: f64,
+}
+
+impl Trip {
+    fn due_at(&self) -> f64 {
+        due_at(self.timestamp, self.not_before)
+    }
 }
 
 /// The deliveries within the window, and the last result.
@@ -101,15 +110,15 @@ impl Trips {
 
     fn compute(&self, fleet_km_per_min: f64) -> Gap {
         let mut trips: Vec<&Trip> = self.by_end.values().collect();
-        trips.sort_unstable_by(|a, b| a.timestamp.total_cmp(&b.timestamp));
+        trips.sort_unstable_by(|a, b| a.due_at().total_cmp(&b.due_at()));
         let Some(first) = trips.first() else {
             return Gap::default();
         };
-        let begin = first.timestamp;
+        let begin = first.due_at();
         let work: Vec<Work> = trips
             .iter()
             .map(|trip| Work {
-                placed_min: (trip.timestamp - begin) / 60.0,
+                placed_min: (trip.due_at() - begin) / 60.0,
                 direct_km: trip.origin.distance_km(trip.destination),
                 // The lightest type that may carry it is the fastest one. The bound assumes it even if the
                 // fleet has none.
@@ -119,7 +128,7 @@ impl Trips {
         // The times come from clocks of different machines. A negative duration counts as zero.
         let total: f64 = trips
             .iter()
-            .map(|trip| (trip.delivered_at - trip.timestamp).max(0.0))
+            .map(|trip| (trip.delivered_at - trip.due_at()).max(0.0))
             .sum();
         #[expect(clippy::cast_precision_loss, reason = "at most ORDERS_MAX")]
         let mean_sec = total / trips.len() as f64;
@@ -144,6 +153,7 @@ mod tests {
     fn trip(ordered_at: f64, took_sec: f64, km: f64, weight: f64) -> Trip {
         Trip {
             timestamp: ordered_at,
+            not_before: None,
             delivered_at: ordered_at + took_sec,
             origin: Point::new(41.0, 12.0),
             destination: Point::new(41.0 + km * KM, 12.0),

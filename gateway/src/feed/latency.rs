@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use domain::delivery::DeliveryStatus;
 use domain::drone::DroneType;
+use domain::order::due_at;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,8 @@ pub(super) struct DeliveryProgress {
     pub(super) status: DeliveryStatus,
     #[serde(default)]
     pub(super) timestamp: Option<f64>,
+    #[serde(default)]
+    pub(super) not_before: Option<f64>,
     #[serde(default)]
     pub(super) assigned_at: Option<f64>,
     #[serde(default)]
@@ -95,7 +98,7 @@ impl Latencies {
             (&mut self.deliver, progress.delivered_at),
         ] {
             if let Some(at) = at {
-                samples.add(id, at, at - ordered_at);
+                samples.add(id, at, at - due_at(ordered_at, progress.not_before));
             }
         }
     }
@@ -161,6 +164,7 @@ mod tests {
         DeliveryProgress {
             status: DeliveryStatus::Assigned,
             timestamp: Some(ordered_at),
+            not_before: None,
             assigned_at: Some(assigned_at),
             picked_up_at: None,
             delivered_at: None,

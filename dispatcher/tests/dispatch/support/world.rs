@@ -139,6 +139,7 @@ impl World {
             weight,
             priority: None,
             deadline: None,
+            not_before: None,
         };
         let record = Delivery::new(id.clone(), &order, &self.zones, self.now());
         self.kv.set(

@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 
 use crate::drone::DroneType;
 use crate::geo::Point;
-use crate::order::NewOrder;
+use crate::order::{NewOrder, due_at};
 use crate::priority::Priority;
 use crate::zones::ZonesConfig;
 
@@ -34,6 +34,9 @@ pub const REASON_OUT_OF_RANGE: &str = "out_of_range";
 
 /// `reason`: the drone was lost with the parcel on board.
 pub const REASON_DRONE_LOST: &str = "drone_lost";
+
+/// `waits_for` of an order that is not due yet.
+pub const WAITS_FOR_ITS_TIME: &str = "scheduled for later (not_before)";
 
 /// The state of a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
@@ -189,6 +192,10 @@ pub struct Delivery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
     pub deadline: Option<f64>,
+    /// No drone is assigned before this time, Unix seconds. Latencies count from it, if it is after `timestamp`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub not_before: Option<f64>,
     /// The estimated time of pick-up, Unix seconds; present until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
@@ -317,9 +324,10 @@ impl Delivery {
             operator_note: None,
             priority: order.priority,
             deadline: order.deadline,
+            not_before: order.not_before,
             pickup_eta: None,
             delivery_eta: None,
-            waits_for: None,
+            waits_for: (due_at(now, order.not_before) > now).then(|| WAITS_FOR_ITS_TIME.to_owned()),
             traceparent: None,
             tracestate: None,
             request_id: None,
@@ -331,6 +339,18 @@ impl Delivery {
                 .collect(),
         };
         pending.noted(now)
+    }
+
+    /// When its waiting time begins, Unix seconds: see [`due_at`].
+    #[must_use]
+    pub fn due_at(&self) -> f64 {
+        due_at(self.timestamp, self.not_before)
+    }
+
+    /// Whether it is pending and must not get a drone yet.
+    #[must_use]
+    pub fn is_scheduled(&self, now: f64) -> bool {
+        self.status == DeliveryStatus::Pending && self.not_before.is_some_and(|not_before| now < not_before)
     }
 
     /// The class of drone that carries it.
@@ -613,6 +633,7 @@ mod tests {
             weight: 2.5,
             priority: None,
             deadline: None,
+            not_before: None,
         };
         Delivery::new("0190".to_owned(), &order, &ZonesConfig::rome(2, 2).unwrap(), 1_000.0)
     }

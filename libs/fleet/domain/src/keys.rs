@@ -52,6 +52,15 @@ pub const CHARGER_PREFIX: &str = "charger:";
 /// Prefix of the idempotency records.
 pub const IDEM_PREFIX: &str = "idem:";
 
+/// Prefix of the keys that find orders by something else than their ids. Each ends with `:` and an id, and its value means nothing.
+pub const ORDER_INDEX_PREFIX: &str = "index:";
+
+/// Prefix of the index keys of orders that were placed ahead of their time.
+pub const DUE_PREFIX: &str = "index:due:";
+
+/// Key of how far the gateways have checked the index keys. It sorts before them, so a backup has all that it vouches for.
+pub const ORDER_INDEX_PROGRESS: &str = "gateway:index_progress";
+
 /// Default of `DELIVERY_REQ_QUEUE`: gateway → dispatcher, work queue.
 pub const DELIVERY_REQ_QUEUE: &str = "delivery_requests";
 
@@ -89,6 +98,24 @@ pub fn charger(at: Point) -> String {
 #[must_use]
 pub fn idem(key: &str) -> String {
     format!("{IDEM_PREFIX}{key}")
+}
+
+/// Prefix of the index keys of the orders in `list` whose reference has this hash. The order's id follows.
+#[must_use]
+pub fn references(hash: &str, list: &str) -> String {
+    format!("{ORDER_INDEX_PREFIX}reference:{hash}:{list}:")
+}
+
+/// Index key of the order `id`, which is due at `unix_sec`. These keys sort by that time.
+#[must_use]
+pub fn due(unix_sec: f64, id: &str) -> String {
+    format!("{DUE_PREFIX}{:012.0}:{id}", unix_sec.floor())
+}
+
+/// The order's id in an index key, `None` for any other key.
+#[must_use]
+pub fn indexed_id(key: &str) -> Option<&str> {
+    key.strip_prefix(ORDER_INDEX_PREFIX)?.rsplit(':').next()
 }
 
 /// Name of the lock taken while a delivery is being assigned or cancelled.
@@ -132,6 +159,9 @@ mod tests {
         assert_eq!(super::drone("drone-1"), "drone:drone-1");
         assert_eq!(super::idem("k"), "idem:k");
         assert_eq!(super::charger(Point::new(41.935, 12.4275)), "charger:41.935,12.4275");
+        assert_eq!(super::due(1_800_000_000.9, "x"), "index:due:001800000000:x");
+        assert_eq!(super::indexed_id("index:reference:0f:default:x"), Some("x"));
+        assert!(super::ORDER_INDEX_PROGRESS < super::ORDER_INDEX_PREFIX);
         assert_eq!(super::open_id("open:x"), Some("x"));
         assert_eq!(super::delivery_id("drone:x"), None);
         assert_eq!(super::drone_id("drone:drone-1"), Some("drone-1"));

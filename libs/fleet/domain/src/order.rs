@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::geo::{Bounds, Point};
-use crate::no_fly::NoFly;
+use crate::no_fly::{NoFly, NoFlyZone};
 use crate::priority::{Priority, PriorityInput};
 
-/// Earliest and latest `deadline`, Unix seconds: a value outside this range is probably in another unit, such as milliseconds.
+/// Earliest and latest `deadline` and `not_before`, Unix seconds: a value outside this range is probably in another unit, such as milliseconds.
 pub const DEADLINE_RANGE_SEC: std::ops::RangeInclusive<f64> = 1e9..=1e11;
 
 /// Longest `reference`, bytes. A longer one, or one that is neither a text nor a number, is left out.
@@ -41,6 +41,10 @@ pub struct NewOrder {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = *DEADLINE_RANGE_SEC.start(), max = *DEADLINE_RANGE_SEC.end()))]
     pub deadline: Option<f64>,
+    /// No drone is assigned before this time, in Unix seconds. It must not be after `deadline`; a time in the past has no effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = *DEADLINE_RANGE_SEC.start(), max = *DEADLINE_RANGE_SEC.end()))]
+    pub not_before: Option<f64>,
     /// The customer's own order number, at most [`REFERENCE_MAX_BYTES`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Value", example = "A-1042", description = format!(
@@ -103,7 +107,14 @@ const EXPECT_BODY: &str = "an object {\"origin\", \"destination\", \"weight\"}";
 const EXPECT_PRIORITY: &str = "\"low\", \"normal\", \"high\", \"critical\" or a whole number in [0, 9]";
 const EXPECT_NOT_EXCHANGED: &str = "the latitude as lat and the longitude as lon";
 const EXPECT_OUTSIDE: &str = "a place outside the no-fly zones";
-const EXPECT_DEADLINE: &str = "a time in Unix seconds, a number in [1e9, 1e11]";
+const EXPECT_TIME: &str = "a time in Unix seconds, a number in [1e9, 1e11]";
+const EXPECT_BY_DEADLINE: &str = "a time that is not after the deadline";
+
+/// When an order that was accepted at `placed_at` is due, in Unix seconds. It gets no drone before, and its waiting time counts from then.
+#[must_use]
+pub fn due_at(placed_at: f64, not_before: Option<f64>) -> f64 {
+    not_before.map_or(placed_at, |not_before| not_before.max(placed_at))
+}
 
 impl NewOrder {
     const EXAMPLE: Self = Self {
@@ -112,11 +123,20 @@ impl NewOrder {
         weight: 1.5,
         priority: None,
         deadline: None,
+        not_before: None,
         reference: None,
     };
 
     /// The fields that [`parse`](Self::parse) reads.
-    pub const FIELDS: [&str; 6] = ["origin", "destination", "weight", "priority", "deadline", "reference"];
+    pub const FIELDS: [&str; 7] = [
+        "origin",
+        "destination",
+        "weight",
+        "priority",
+        "deadline",
+        "not_before",
+        "reference",
+    ];
 
     /// Reads an order from the JSON body of a request. Fields it does not know are ignored.
     ///
@@ -138,10 +158,7 @@ impl NewOrder {
                 expected: EXPECT_PRIORITY,
             })?),
         };
-        let deadline = match body.get("deadline") {
-            None | Some(Value::Null) => None,
-            Some(_) => Some(number(body, "deadline", "deadline", EXPECT_DEADLINE)?),
-        };
+        let (deadline, not_before) = (time(body, "deadline")?, time(body, "not_before")?);
         let order = Self {
             origin: point(body, "origin", ["origin", "origin.lat", "origin.lon"])?,
             destination: point(
@@ -152,6 +169,7 @@ impl NewOrder {
             weight: number(body, "weight", "weight", EXPECT_WEIGHT)?,
             priority,
             deadline,
+            not_before,
             reference: reference(body),
         };
         order.check()?;
@@ -183,11 +201,31 @@ impl NewOrder {
     /// # Errors
     /// [`OrderError`] for the first one inside a no-fly zone.
     pub fn check_no_fly(&self, no_fly: &NoFly) -> Result<(), OrderError> {
+        self.check_ends(no_fly, |end| no_fly.zone_of(end))
+    }
+
+    /// Like [`Self::check_no_fly`], but only with the zones in force when the order is due, if it is accepted at `now`.
+    ///
+    /// # Errors
+    /// [`OrderError`] for the first end inside such a zone.
+    pub fn check_no_fly_when_due(&self, no_fly: &NoFly, now: f64) -> Result<(), OrderError> {
+        self.check_ends(no_fly, |end| {
+            // Most places lie in no zone at any time, which is cheaper to find out.
+            no_fly.zone_of(end)?;
+            let in_force = no_fly.in_force(due_at(now, self.not_before));
+            let found = in_force.zones().get(in_force.zone_of(end)?)?;
+            no_fly.zones().iter().position(|zone| zone == found)
+        })
+    }
+
+    fn check_ends(&self, no_fly: &NoFly, zone_of: impl Fn(Point) -> Option<usize>) -> Result<(), OrderError> {
         for (field, end) in [("origin", self.origin), ("destination", self.destination)] {
-            if let Some(zone) = no_fly.zone_of(end) {
+            if let Some(index) = zone_of(end) {
+                let (lat, lon) = (end.lat, end.lon);
+                let name = quoted_name(no_fly.zones().get(index));
                 return Err(OrderError {
                     field,
-                    problem: Problem::Got(format!("lat {}, lon {}, inside no_fly[{zone}]", end.lat, end.lon)),
+                    problem: Problem::Got(format!("lat {lat}, lon {lon}, inside no_fly[{index}]{name}")),
                     expected: EXPECT_OUTSIDE,
                 });
             }
@@ -233,14 +271,40 @@ impl NewOrder {
                 });
             }
         }
-        match self.deadline {
-            Some(deadline) if !DEADLINE_RANGE_SEC.contains(&deadline) => Err(OrderError {
-                field: "deadline",
-                problem: Problem::shorten(&format!("{deadline}")),
-                expected: EXPECT_DEADLINE,
+        self.check_times()
+    }
+
+    fn check_times(&self) -> Result<(), OrderError> {
+        for (field, time) in [("deadline", self.deadline), ("not_before", self.not_before)] {
+            if let Some(time) = time.filter(|time| !DEADLINE_RANGE_SEC.contains(time)) {
+                return Err(OrderError {
+                    field,
+                    problem: Problem::shorten(&format!("{time}")),
+                    expected: EXPECT_TIME,
+                });
+            }
+        }
+        match self.not_before.zip(self.deadline) {
+            Some((not_before, deadline)) if not_before > deadline => Err(OrderError {
+                field: "not_before",
+                problem: Problem::Got(format!("{not_before}, and the deadline is {deadline}")),
+                expected: EXPECT_BY_DEADLINE,
             }),
             _ => Ok(()),
         }
+    }
+}
+
+/// A zone's name after a space; empty if it has none.
+fn quoted_name(zone: Option<&NoFlyZone>) -> String {
+    let name = zone.and_then(|zone| zone.name.as_ref());
+    name.map(|name| format!(" {name:?}")).unwrap_or_default()
+}
+
+fn time(body: &Value, field: &'static str) -> Result<Option<f64>, OrderError> {
+    match body.get(field) {
+        None | Some(Value::Null) => Ok(None),
+        Some(_) => number(body, field, field, EXPECT_TIME).map(Some),
     }
 }
 
@@ -293,6 +357,7 @@ mod tests {
 
     use super::NewOrder;
     use crate::geo::Point;
+    use crate::no_fly::NoFly;
     use crate::priority::Priority;
     use crate::zones::ROME;
 
@@ -412,6 +477,56 @@ mod tests {
         };
         assert_eq!(back.check_no_fly(&no_fly).unwrap_err().field, "origin");
         assert_eq!(order.check_no_fly(&"".parse().unwrap()), Ok(()));
+    }
+
+    #[test]
+    fn not_before_is_a_time_that_is_not_after_the_deadline() {
+        for (time, shown) in [
+            (json!("noon"), "\"noon\""),
+            (json!(60), "60"),
+            (json!(1.8e12), "1800000000000"),
+        ] {
+            let message = wrong(|b| b["not_before"] = time);
+            assert!(
+                message.starts_with(&format!("not_before: got {shown}; expected a time in Unix")),
+                "{message}"
+            );
+        }
+        let times =
+            |b: &mut Value, not_before: f64| (b["deadline"], b["not_before"]) = (json!(1.8e9), json!(not_before));
+        assert_eq!(
+            wrong(|b| times(b, 1.9e9)),
+            "not_before: got 1900000000, and the deadline is 1800000000; expected a time that is not after the deadline"
+        );
+        let mut order = body();
+        times(&mut order, 1.7e9);
+        assert_eq!(NewOrder::parse(&order).unwrap().not_before, Some(1.7e9));
+    }
+
+    #[test]
+    fn a_zone_counts_if_it_is_in_force_when_the_order_is_due() {
+        let square = |lat: f64, lon: f64| {
+            let corners = [(0.0, 0.0), (0.0, 0.01), (0.01, 0.01), (0.01, 0.0)];
+            corners.map(|(north, east)| Point::new(lat + north, lon + east))
+        };
+        let no_fly: NoFly = serde_json::from_value(json!([
+            {"vertices": square(41.8, 12.4), "valid": [{"until": 1.1e9}]},
+            {"name": "Air show", "vertices": square(41.905, 12.505), "valid": [{"from": 1.8e9, "until": 1.81e9}]},
+        ]))
+        .unwrap();
+        let check = |now, not_before| {
+            let order = NewOrder::parse(&body()).unwrap();
+            NewOrder { not_before, ..order }.check_no_fly_when_due(&no_fly, now)
+        };
+        assert_eq!((check(1.7e9, None), check(1.805e9, Some(1.82e9))), (Ok(()), Ok(())));
+        for error in [
+            check(1.805e9, None),
+            check(1.805e9, Some(1.7e9)),
+            check(1.7e9, Some(1.805e9)),
+        ] {
+            let message = error.unwrap_err().to_string();
+            assert!(message.contains(r#"inside no_fly[1] "Air show";"#), "{message}");
+        }
     }
 
     proptest! {

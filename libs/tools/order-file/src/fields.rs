@@ -116,7 +116,7 @@ impl<'a> Fields<'a> {
 /// The unit of a field, for messages.
 fn unit(field: Field) -> &'static str {
     match field {
-        "time" | "at_sec" | "timestamp" | "deadline" => " in seconds",
+        "time" | "at_sec" | "timestamp" | "deadline" | "not_before" => " in seconds",
         "weight" => " in kg",
         _ if field.ends_with(".x") || field.ends_with(".y") => " in km",
         _ if field.contains('.') => " in degrees",

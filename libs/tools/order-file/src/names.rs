@@ -35,6 +35,8 @@ enum WordMeaning {
     Class,
     Priority,
     Deadline,
+    Not,
+    Before,
     Idempotency,
     Key,
     Degrees,
@@ -48,7 +50,7 @@ enum WordMeaning {
 }
 
 /// The documented names. For coordinates, an underscore may replace the dot.
-const EXACT: [Field; 16] = [
+const EXACT: [Field; 17] = [
     "time",
     "at_sec",
     "timestamp",
@@ -56,6 +58,7 @@ const EXACT: [Field; 16] = [
     "class",
     "priority",
     "deadline",
+    "not_before",
     "idempotency_key",
     "origin.lat",
     "origin.lon",
@@ -68,7 +71,7 @@ const EXACT: [Field; 16] = [
 ];
 
 /// The common words, in English and in other languages of likely users.
-const WORDS: [(WordMeaning, &[&str]); 19] = [
+const WORDS: [(WordMeaning, &[&str]); 21] = [
     (
         WordMeaning::Origin,
         &[
@@ -156,6 +159,8 @@ const WORDS: [(WordMeaning, &[&str]); 19] = [
         ],
     ),
     (WordMeaning::Deadline, &["deadline"]),
+    (WordMeaning::Not, &["not"]),
+    (WordMeaning::Before, &["before"]),
     (WordMeaning::Idempotency, &["idempotency"]),
     (WordMeaning::Key, &["key"]),
     (WordMeaning::Degrees, &["deg", "degree", "degrees", "grad"]),
@@ -281,7 +286,7 @@ fn field(senses: &[WordMeaning], is_sure: bool) -> Meaning {
         })
     };
     let (degrees, km) = (&[WordMeaning::Degrees][..], &[WordMeaning::Km][..]);
-    let rules: [(Field, &[WordMeaning], &[WordMeaning]); 16] = [
+    let rules: [(Field, &[WordMeaning], &[WordMeaning]); 17] = [
         ("origin.lat", &[WordMeaning::Origin, WordMeaning::Lat], degrees),
         ("origin.lon", &[WordMeaning::Origin, WordMeaning::Lon], degrees),
         ("origin.x", &[WordMeaning::Origin, WordMeaning::X], km),
@@ -303,6 +308,11 @@ fn field(senses: &[WordMeaning], is_sure: bool) -> Meaning {
         (
             "deadline",
             &[WordMeaning::Deadline],
+            &[WordMeaning::Seconds, WordMeaning::Time],
+        ),
+        (
+            "not_before",
+            &[WordMeaning::Not, WordMeaning::Before],
             &[WordMeaning::Seconds, WordMeaning::Time],
         ),
         ("class", &[WordMeaning::Class], &[WordMeaning::Weight]),
@@ -387,6 +397,10 @@ mod tests {
             (
                 ["from_lng", "Start Longitude", "lon_origin"],
                 Meaning::Usual("origin.lon"),
+            ),
+            (
+                ["notBefore", "Not before (s)", "not-before"],
+                Meaning::Usual("not_before"),
             ),
             (["to_x_km", "DestX", "Drop-off x"], Meaning::Usual("destination.x")),
             (

@@ -23,6 +23,8 @@ pub struct Order {
     pub status: String,
     /// When it was accepted. This and all other times are in Unix seconds.
     pub timestamp: f64,
+    /// No drone is assigned before this time.
+    pub not_before: Option<f64>,
     /// When the current drone was assigned.
     pub assigned_at: Option<f64>,
     /// When the parcel was picked up.
@@ -44,6 +46,18 @@ impl Order {
         matches!(self.status.as_str(), "pending" | "assigned" | "in_flight")
     }
 
+    /// When its waiting time begins: at `not_before`, or when it was accepted if that is later.
+    #[must_use]
+    pub fn due_at(&self) -> f64 {
+        self.not_before.map_or(self.timestamp, |at| at.max(self.timestamp))
+    }
+
+    /// Whether it is open, and not merely waiting for its `not_before`.
+    #[must_use]
+    pub fn is_waiting_or_flying(&self, now_sec: f64) -> bool {
+        self.is_open() && self.not_before.is_none_or(|at| at <= now_sec)
+    }
+
     fn reached_at(&self, until: Until) -> Option<f64> {
         match until {
             Until::Assigned => self.assigned_at.or(self.picked_up_at).or(self.delivered_at),
@@ -56,13 +70,13 @@ impl Order {
 /// Converts an order to an event of an objective. `None` if its result is not known yet or if it does not count.
 pub(crate) fn judge(objective: &Objective, order: &Order, now_sec: f64) -> Option<Event> {
     let (until, max_ms) = (objective.until?, objective.max_ms?);
-    let due_sec = order.timestamp + max_ms / 1_000.0;
+    let due_sec = order.due_at() + max_ms / 1_000.0;
     let impossible = order
         .reason
         .as_deref()
         .is_some_and(|reason| IMPOSSIBLE.contains(&reason));
     let (decided_sec, took, good) = match (order.reached_at(until), order.cancelled_at.or(order.failed_at)) {
-        (Some(at), _) => (at, tenths(at - order.timestamp), at <= due_sec),
+        (Some(at), _) => (at, tenths(at - order.due_at()), at <= due_sec),
         (None, _) if impossible => return None,
         (None, Some(end)) if end <= due_sec && order.failed_at.is_none() => return None,
         (None, end) => {
@@ -136,6 +150,27 @@ mod tests {
         let delivered = |at: f64| format!(r#"{{"status":"delivered","delivered_at":{}}}"#, PLACED + at);
         assert_eq!(judged(&delivered(180.0), 300.0), event(180, Some(1_800_000), true));
         assert_eq!(judged(&delivered(181.0), 300.0), event(181, Some(1_810_000), false));
+    }
+
+    #[test]
+    fn a_scheduled_order_is_judged_from_its_time() {
+        let pending = format!(r#"{{"status":"pending","not_before":{}}}"#, PLACED + 1_000.0);
+        assert_eq!(judged(&pending, 1_179.0), None);
+        assert_eq!(judged(&pending, 1_180.0), event(1_180, None, false));
+        let delivered = |not_before: f64| {
+            format!(
+                r#"{{"status":"delivered","not_before":{not_before},"delivered_at":{}}}"#,
+                PLACED + 1_060.0
+            )
+        };
+        assert_eq!(
+            judged(&delivered(PLACED + 1_000.0), 2_000.0),
+            event(1_060, Some(600_000), true)
+        );
+        assert_eq!(
+            judged(&delivered(PLACED - 1_000.0), 2_000.0),
+            event(1_060, Some(10_600_000), false)
+        );
     }
 
     #[test]

@@ -234,11 +234,11 @@ impl OpenOrders {
         for order in orders.iter().filter(|order| order.is_open()) {
             found.open += 1;
             *found.by_status.entry(order.status.clone()).or_default() += 1;
-            if oldest.is_none_or(|oldest| order.timestamp < oldest.timestamp) {
+            if order.is_waiting_or_flying(now_sec) && oldest.is_none_or(|oldest| order.due_at() < oldest.due_at()) {
                 oldest = Some(order);
             }
         }
-        found.oldest_sec = oldest.map(|order| (now_sec - order.timestamp).max(0.0));
+        found.oldest_sec = oldest.map(|order| (now_sec - order.due_at()).max(0.0));
         found.oldest_id = oldest.map(|order| order.id.clone());
         found
     }
