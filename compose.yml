@@ -229,6 +229,7 @@ services:
       ARCHIVE_URL:
       CA_FILE: # a file in the container
       KEEP_DELIVERED_HOURS:
+      MAX_WEIGHT_KG:
       LB_STATUS_URL: http://lb:8080
       RABBIT_MANAGEMENT_URL: http://rabbitmq:15672
     depends_on: &kv_and_broker

@@ -17,6 +17,7 @@ use crate::playback::Recording;
 use crate::quorum::Quorum;
 use crate::stats::Stats;
 use crate::status::RecentEvents;
+use crate::weight::WeightLimit;
 use crate::zones::Zones;
 
 /// The gateway's parts. Handlers hold it as an `Arc`.
@@ -27,6 +28,7 @@ pub(crate) struct App {
     /// The service level objectives in force.
     pub(crate) slo: Arc<slo::Spec>,
     pub(crate) open_entries: OpenEntries,
+    pub(crate) weight_limit: WeightLimit,
     pub(crate) clock: Clock,
     pub(crate) zones: Arc<Zones>,
     pub(crate) listing: Listing,

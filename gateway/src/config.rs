@@ -60,6 +60,10 @@ pub struct Config {
     #[command(flatten)]
     pub no_fly: NoFlyArgs,
 
+    /// Heaviest order that is accepted, kilograms; by default any, with a warning above 100
+    #[arg(long, env = "MAX_WEIGHT_KG", value_parser = positive, value_name = "KG")]
+    pub max_weight_kg: Option<f64>,
+
     /// Queue that announces accepted orders to the dispatcher
     #[arg(long, env = "DELIVERY_REQ_QUEUE", default_value = keys::DELIVERY_REQ_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME")]
     pub delivery_req_queue: String,

@@ -14,6 +14,7 @@
 //! - `index`, `hints`, `status`, `idempotency`: background loops
 //! - `feed`: `GET /events`; `playback`: `GET /playback`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
 //! - `zones`: the city, and `/zones`
+//! - `order_index`: finds orders by their reference
 //! - `history`: archives and removes ended orders
 //! - `page`: the dashboard's files; `openapi`: the API's document, and the page `/docs`
 
@@ -35,6 +36,7 @@ mod index;
 mod listing;
 mod openapi;
 mod order_body;
+mod order_index;
 mod page;
 mod playback;
 mod quorum;
@@ -49,6 +51,7 @@ mod submit;
 mod tiles;
 mod traces;
 mod visibility;
+mod weight;
 mod zones;
 
 pub use cluster::{ChaosService, ChaosServices, ChaosTask, TaskState};

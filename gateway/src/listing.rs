@@ -10,6 +10,7 @@ use bytes::Bytes;
 use domain::delivery::DeliveryStatus;
 use domain::drone::{Drone, number_of};
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, OPEN_PREFIX};
+use domain::order::REFERENCE_MAX_BYTES;
 use domain::zones::ZonesConfig;
 use kv_api::RawValue;
 use kv_client::{Kv, KvError, OpResult, Versioned, op};
@@ -18,11 +19,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use service::auth::{DEFAULT_TENANT, TENANT_FIELD};
-use service::http::ApiError;
+use service::http::{ApiError, Warnings};
 
 use crate::coalesce::Coalesced;
 use crate::error::api_error;
 use crate::history::Archive;
+use crate::order_index::{Filter, Search};
 use crate::retry::Budget;
 use crate::zones::{Zones, zone_of};
 
@@ -56,6 +58,9 @@ pub(crate) struct ListQuery {
     /// Only deliveries with this status. A filtered page may be short, even empty, and still have a `next`.
     #[schemars(with = "Option<DeliveryStatus>")]
     status: Option<String>,
+    /// Only deliveries with exactly this `reference`, however old, including archived ones.
+    #[schemars(length(min = 1, max = REFERENCE_MAX_BYTES))]
+    reference: Option<String>,
     /// The `next` of the previous page.
     #[schemars(length(max = AFTER_MAX))]
     after: Option<String>,
@@ -89,6 +94,9 @@ pub(crate) struct Deliveries<'a, T> {
     items: &'a [T],
     /// Pass it as `after` to get older deliveries; null on the last page.
     next: Option<&'a str>,
+    /// Only with `reference`. False if matching deliveries may be missing; a warning says why.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    complete: Option<bool>,
 }
 
 /// All drones, ordered by their numbers.
@@ -150,7 +158,13 @@ impl Listing {
     ///
     /// # Errors
     /// 422 for a query that cannot be used, 503.
-    pub(crate) async fn deliveries(&self, query: ListQuery, tenant: Option<&str>) -> Result<Bytes, ApiError> {
+    pub(crate) async fn deliveries(
+        &self,
+        query: ListQuery,
+        tenant: Option<&str>,
+        now: f64,
+        warnings: &Warnings,
+    ) -> Result<Bytes, ApiError> {
         let limit = match &query.limit {
             None => LIMIT_DEFAULT,
             Some(text) => text
@@ -175,6 +189,16 @@ impl Listing {
             })
         };
         let status = query.status.as_deref().map(named).transpose()?;
+        if let Some(reference) = &query.reference {
+            let search = Search {
+                kv: &self.kv,
+                archive: self.archive.as_deref(),
+                filter: Filter::new(reference, tenant, status)?,
+                limit,
+                now,
+            };
+            return read(|| by_reference(&search, query.after.as_deref(), warnings)).await;
+        }
         if status.is_some() || tenant.is_some() {
             return read(|| filtered(&self.kv, status, tenant, query.after.as_deref(), limit)).await;
         }
@@ -264,6 +288,17 @@ async fn newest(kv: &Kv, after: Option<&str>, limit: usize) -> Result<Bytes, KvE
     page_body(&items, next.as_deref().and_then(keys::delivery_id))
 }
 
+async fn by_reference(search: &Search<'_>, after: Option<&str>, warnings: &Warnings) -> Result<Bytes, KvError> {
+    let found = search.run(after).await?;
+    found.gaps.iter().for_each(|gap| warnings.add(gap.to_string()));
+    json_body(&Deliveries {
+        count: found.items.len(),
+        items: &found.items,
+        next: found.next.as_deref(),
+        complete: Some(found.gaps.is_empty()),
+    })
+}
+
 /// Finds open deliveries through the `open:` entries, which are few, and all others by scanning the records.
 async fn filtered(
     kv: &Kv,
@@ -340,8 +375,12 @@ async fn all_drones(kv: &Kv, zones: &ZonesConfig) -> Result<Arc<DroneList>, KvEr
 }
 
 fn page_body<T: Serialize>(items: &[T], next: Option<&str>) -> Result<Bytes, KvError> {
-    let count = items.len();
-    json_body(&Deliveries { count, items, next })
+    json_body(&Deliveries {
+        count: items.len(),
+        items,
+        next,
+        complete: None,
+    })
 }
 
 fn json_body(list: &impl Serialize) -> Result<Bytes, KvError> {

@@ -59,7 +59,8 @@ pub(crate) fn canonical(order: &NewOrder) -> String {
         .deadline
         .map(|deadline| format!(",{deadline:?}"))
         .unwrap_or_default();
-    format!("{a:?},{b:?},{c:?},{d:?},{weight:?},{priority}{deadline}")
+    let not_before = order.not_before.map(|at| format!(",from {at:?}")).unwrap_or_default();
+    format!("{a:?},{b:?},{c:?},{d:?},{weight:?},{priority}{deadline}{not_before}")
 }
 
 /// The body, and the JSON text that it was read from.
@@ -179,6 +180,10 @@ mod tests {
             r#"{"weight":8e1,"x":1,"destination":{"lon":12.50,"lat":41.9},"origin":{"lat":-0.0,"lon":12.5},"priority":0}"#,
         );
         assert_eq!(plain, other);
+        assert_eq!(
+            plain, "0.0,12.5,41.9,12.5,80.0,0",
+            "stored idempotency entries have this form"
+        );
         let heavier = order(r#"{"origin":{"lat":0,"lon":12.5},"destination":{"lat":41.9,"lon":12.5},"weight":80.5}"#);
         assert_ne!(plain, heavier);
         let wish = |wish: &str| {
@@ -192,6 +197,8 @@ mod tests {
             r#""priority":"high""#,
             r#""deadline":1.8e9"#,
             r#""deadline":1.9e9"#,
+            r#""not_before":1.8e9"#,
+            r#""not_before":1.8e9,"deadline":1.9e9"#,
         ]
         .map(wish);
         for (index, one) in all.iter().enumerate() {

@@ -216,8 +216,9 @@ async fn create_delivery(
     app.zones.catch_up_for(&order).await.inspect_err(|_| {
         app.counters.unavailable.inc();
     })?;
-    let reference = order.reference.clone();
+    let (reference, weight_limit) = (order.reference.clone(), app.weight_limit);
     let accepted = detached(async move { submit::submit(&app, &sender, &order, key).await }).await?;
+    weight_limit.warn(accepted.record.weight, &warnings);
     let kept = accepted.record.extra.get("reference").and_then(Value::as_str);
     if reference.is_some() && reference.as_deref() != kept {
         warnings.add("reference is ignored: the Idempotency-Key belongs to an earlier order with another reference");
@@ -235,10 +236,11 @@ async fn create_delivery(
 async fn list_deliveries(
     State(app): Shared,
     principal: Principal,
+    warnings: Warnings,
     Query(query): Query<ListQuery>,
 ) -> Result<Response, ApiError> {
     app.listing
-        .deliveries(query, visibility::only_tenant(&principal))
+        .deliveries(query, visibility::only_tenant(&principal), app.now(), &warnings)
         .await
         .map(ready_json)
 }

@@ -23,6 +23,7 @@ use crate::history::{Archive, Copier, Sweeper};
 use crate::idempotency::{self, OpenEntries};
 use crate::index::{self, IndexQueue};
 use crate::listing::Listing;
+use crate::order_index::Upkeep;
 use crate::page::Pages;
 use crate::playback::{self, Recording};
 use crate::quorum::Quorum;
@@ -30,6 +31,7 @@ use crate::routes::{ORDER_MAX_BYTES, routes};
 use crate::slashes;
 use crate::stats::{self, Stats};
 use crate::status::{self, RecentEvents};
+use crate::weight::WeightLimit;
 use crate::zones::{self, Zones};
 
 /// Longest wait for one KV call: a request has two seconds in all.
@@ -125,6 +127,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         dispatchers: Dispatchers::new(kv.clone(), Arc::clone(&clock)),
         slo,
         open_entries: OpenEntries::new(clock()),
+        weight_limit: WeightLimit(config.max_weight_kg),
     });
     access.start(&tasks);
     if access.is_closed() {
@@ -156,6 +159,8 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
             drained.clone(),
         )
     });
+    let upkeep = Upkeep::new(kv.clone(), Arc::clone(&clock));
+    tasks.spawn("order index", NEVER, |beat, shutdown| upkeep.run(beat, shutdown));
     let now = Arc::clone(&clock);
     tasks.spawn("idempotency sweep", NEVER, |beat, shutdown| {
         idempotency::sweep(kv, now, beat, shutdown)

@@ -1,8 +1,9 @@
 //! Stores an order in the KV with one ordered batch, which stops at the first operation that fails or is
 //! refused.
 //!
-//! **Without an `Idempotency-Key`** the batch writes `open:{id}` and then creates the record `delivery:{id}`.
-//! Once the record exists the order is accepted, whatever happens to this process.
+//! **Without an `Idempotency-Key`** the batch writes the order's index keys, if it has any ([`crate::order_index`]), and
+//! `open:{id}`, and then creates the record `delivery:{id}`. Once the record exists the order is accepted and can be
+//! found, whatever happens to this process.
 //!
 //! **With a key** the batch begins with a compare-and-swap on `idem:{key}`. It decides for good which id the
 //! order has and which request answers 201. When it is refused, the rest of the batch is not done. The
@@ -40,6 +41,7 @@ use crate::error::{api_error, outcome_unknown};
 use crate::hash::stable_hash;
 use crate::idempotency::{self, IdempotencyEntry};
 use crate::order_body::canonical;
+use crate::order_index::{self, Indexed};
 use crate::retry::{Budget, RetryError};
 use crate::sender::{CHAIN_FIELD, Sender};
 use crate::traces::on_behalf;
@@ -121,8 +123,8 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyK
 ///
 /// # Errors
 /// 503 when the KV is not available, with `outcome` and `id` when the order may have been stored. 422 when
-/// the key belongs to another order, or when an end of the order lies in a no-fly zone or has latitude and
-/// longitude exchanged.
+/// the key belongs to another order, when the order is too heavy, or when one of its ends lies in a no-fly
+/// zone or has latitude and longitude exchanged.
 pub(crate) async fn submit(
     app: &App,
     sender: &Sender,
@@ -164,15 +166,11 @@ async fn submit_where_allowed(
         return Ok(Accepted { record, first: false });
     }
     let key = key.map(|key| idempotency::of_tenant(&sender.principal.tenant, &key));
-    let zones = app.zones.known();
-    let is_allowed = order
-        .check_exchanged(&zones.bounds)
-        .and_then(|()| order.check_no_fly(&zones.no_fly));
-    if let Err(error) = is_allowed
-        // A repeat of an order that was accepted before the zone existed still gets its original answer.
+    if let Err(error) = check_allowed(app, order)
+        // A repeat of an order that was accepted before the zone or the limit existed still gets its original answer.
         && valid_entry(app, budget, key.as_deref()).await?.is_none()
     {
-        return Err(ApiError::invalid(error.to_string()).with_field(error.field));
+        return Err(error);
     }
     let id = Uuid::now_v7().to_string();
     match key {
@@ -185,6 +183,15 @@ async fn submit_where_allowed(
         }
         Some(key) => submit_once(app, sender, budget, order, key, id).await,
     }
+}
+
+fn check_allowed(app: &App, order: &NewOrder) -> Result<(), ApiError> {
+    let zones = app.zones.known();
+    order
+        .check_exchanged(&zones.bounds)
+        .and_then(|()| order.check_no_fly_when_due(&zones.no_fly, app.now()))
+        .map_err(|error| ApiError::invalid(error.to_string()).with_field(error.field))?;
+    app.weight_limit.check(order.weight)
 }
 
 fn new_record(app: &App, sender: &Sender, id: String, order: &NewOrder, at: f64) -> Delivery {
@@ -299,8 +306,8 @@ async fn try_claim(
     mine: &IdempotencyEntry,
     record: &Delivery,
 ) -> Result<ClaimResult, KvError> {
-    let [open, create] = store_ops(app, record)?;
-    let ops = vec![op::cas(key, expected, mine)?, open, create];
+    let mut ops = store_ops(app, record)?;
+    ops.insert(0, op::cas(key, expected, mine)?);
     let mut results = app.kv.batch(ops, true).await?.into_iter();
     let swap = match results.next() {
         Some(result) => result.into_swap()?,
@@ -370,34 +377,39 @@ async fn store(
 }
 
 async fn try_store(app: &App, record: &Delivery) -> StoreResult {
-    store_results(app.kv.batch(store_ops(app, record)?.into(), true).await?.into_iter())
+    store_results(app.kv.batch(store_ops(app, record)?, true).await?.into_iter())
 }
 
 /// The operations that store an order, in their order.
-fn store_ops(app: &App, record: &Delivery) -> Result<[BatchOp; 2], KvError> {
+fn store_ops(app: &App, record: &Delivery) -> Result<Vec<BatchOp>, KvError> {
     let open = OpenEntry {
         id: record.id.clone(),
         timestamp: app.now(),
     };
-    Ok([
-        op::put(keys::open(&record.id), &open)?,
-        op::cas(keys::delivery(&record.id), None, record)?,
-    ])
+    let mut ops = order_index::puts(Indexed::of(record).keys(&record.id))?;
+    ops.push(op::put(keys::open(&record.id), &open)?);
+    ops.push(op::cas(keys::delivery(&record.id), None, record)?);
+    Ok(ops)
 }
 
 /// The results of [`store_ops`].
-fn store_results(mut results: impl Iterator<Item = OpResult>) -> StoreResult {
-    let version = match results.next() {
-        Some(OpResult::Put(Put::Done(version))) => version,
-        // The `open:` entry may have been written or not, but the record was not tried. So the order has
-        // certainly not been stored.
-        Some(OpResult::Failed(KvError::Unknown { detail })) => return Err(KvError::Unavailable { detail }),
-        Some(OpResult::Failed(error)) => return Err(error),
-        other => return Err(unexpected("put", other.as_ref())),
-    };
-    match results.next() {
-        Some(result) => Ok((result.into_swap()?, version)),
-        None => Err(unexpected("cas", None)),
+fn store_results(results: impl Iterator<Item = OpResult>) -> StoreResult {
+    let mut puts: Vec<OpResult> = results.collect();
+    let created = puts.pop();
+    let mut open_version = None;
+    for result in puts {
+        match result {
+            OpResult::Put(Put::Done(version)) => open_version = Some(version),
+            // This key may have been written or not, but the record was not tried. So the order has certainly
+            // not been stored.
+            OpResult::Failed(KvError::Unknown { detail }) => return Err(KvError::Unavailable { detail }),
+            OpResult::Failed(error) => return Err(error),
+            other => return Err(unexpected("put", Some(&other))),
+        }
+    }
+    match (created, open_version) {
+        (Some(result), Some(version)) => Ok((result.into_swap()?, version)),
+        (created, _) => Err(unexpected("cas", created.as_ref())),
     }
 }
 

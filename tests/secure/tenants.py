@@ -35,6 +35,9 @@ def check_orders(checks, system, old_order):
     for query in ("", "?status=pending", "?limit=1", "?after=f"):
         items = system.call("lb", f"GET /deliveries{query}", b).body["items"]
         checks.check(f"b's list{query} has only its own", {item.get("tenant") for item in items} == {"b"}, items)
+    named = [system.order(key, "named", ORDER | {"reference": "A-1"}).body["id"] for key in (a, default, b)]
+    got = [[item["id"] for item in system.call("lb", "GET /deliveries?reference=A-1", key).body["items"]] for key in (a, default, b, system.admin)]
+    checks.check("a reference finds each tenant's own order, and all of them for staff", got == [*([order] for order in named), named[::-1]], got)
     got = [
         system.call("lb", f"DELETE /deliveries/{order}", key).status
         for order, key in ((of_a, system.key("customer", "viewer", tenant="b")), (of_b, b), (early, system.key("operator")))

@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use db::{Database, Migrations, params};
+use domain::delivery::DeliveryStatus;
+use kv_api::RawValue;
 use rustls::ClientConfig;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 use service::http::ApiError;
 use service::settings::SettingError;
@@ -21,7 +25,12 @@ use crate::retry::RETRY_FOR;
 
 /// The schema of our own bookkeeping.
 const SCHEMA: &str = "dronedispatch_archive";
-const TABLES: Migrations = Migrations(&[include_str!("../../migrations/0001_archive.sql")]);
+/// The indexes have a version of their own. Older gateways reject a database with more steps than they know, but work with these.
+const TABLES: Migrations = Migrations(&[concat!(
+    include_str!("../../migrations/0001_archive.sql"),
+    "\n-- upgrade: indexes_version\n",
+    include_str!("../../migrations/0002_references.sql"),
+)]);
 /// Longest wait of a background loop for the database.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The year 9999, in Unix seconds.
@@ -98,6 +107,39 @@ impl Archive {
         })
     }
 
+    /// The ids and records of the newest orders with this reference and an id below `after`, at most `limit`.
+    pub(crate) async fn by_reference(
+        &self,
+        reference: &str,
+        tenant: Option<&str>,
+        status: Option<DeliveryStatus>,
+        after: Option<&str>,
+        limit: usize,
+    ) -> anyhow::Result<Vec<(String, Box<RawValue>)>> {
+        #[derive(Deserialize)]
+        struct Row {
+            key: String,
+            text: String,
+        }
+        // PostgreSQL rejects a NUL in text, so no row has one.
+        if status.is_some_and(DeliveryStatus::is_open) || reference.contains('\0') {
+            return Ok(Vec::new());
+        }
+        let (conditions, values) = conditions(reference, tenant, status, after);
+        let read = async {
+            let Connected { db, table } = self.connected.wait().await;
+            let sql = format!(
+                "SELECT id::text AS key, record::text AS text FROM {table} WHERE {conditions} ORDER BY id DESC LIMIT {limit}"
+            );
+            db.read(move |tx| tx.query_as::<Row>(&sql, &values)).await
+        };
+        let rows = timeout(RETRY_FOR, read)
+            .await
+            .context("the database does not respond")??;
+        let parsed = |row: Row| Ok((row.key, to_raw_value(&serde_json::from_str::<Value>(&row.text)?)?));
+        rows.into_iter().map(parsed).collect()
+    }
+
     /// Stores ended orders in one transaction, and returns those that the table can hold.
     pub(super) async fn store(&self, mut records: Vec<Record>) -> anyhow::Result<Vec<Record>> {
         records.retain(fits);
@@ -155,6 +197,33 @@ impl Archive {
         }
         Ok(self.connected.wait().await)
     }
+}
+
+/// The conditions of a search and their parameters. The expressions are those of the indexes.
+fn conditions(
+    reference: &str,
+    tenant: Option<&str>,
+    status: Option<DeliveryStatus>,
+    after: Option<&str>,
+) -> (String, Vec<db::Value>) {
+    let mut sql = "left(record->>'reference', 200) = left($1, 200) AND record->>'reference' = $1".to_owned();
+    let mut values = vec![reference.into()];
+    let after = after.map(|id| id.replace('\0', ""));
+    let below = match &after {
+        Some(id) if is_uuid(id) => "id < ?::text::uuid",
+        _ => "id::text COLLATE \"C\" < ?",
+    };
+    for (condition, value) in [
+        ("coalesce(record->>'tenant', 'default') = ?", tenant),
+        ("status = ?", status.map(DeliveryStatus::name)),
+        (below, after.as_deref()),
+    ] {
+        if let Some(value) = value {
+            values.push(value.into());
+            sql = format!("{sql} AND {}", condition.replace('?', &format!("${}", values.len())));
+        }
+    }
+    (sql, values)
 }
 
 /// An order may end a second time after a backup is restored. The earlier end is kept.
@@ -229,6 +298,31 @@ mod tests {
         store_and_find(&admin.replace("//test@", "//archivist@")).await;
         let count = "SELECT count(*) FROM dronedispatch_archive.deliveries";
         assert_eq!(server.administer(&admin, count), "1");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_released_archive_gets_the_indexes_and_still_serves_released_gateways() {
+        const RELEASED: Migrations = Migrations(&[include_str!("../../migrations/0001_archive.sql")]);
+        let Some(server) = Server::shared() else { return };
+        let url = server.new_database();
+        let connect_released = || Database::postgres(&url, SCHEMA, RELEASED, client_config(None).unwrap());
+        connect_released().await.unwrap();
+        server.administer(
+            &url,
+            "INSERT INTO deliveries SELECT gen_random_uuid(), 'failed', now(), jsonb_build_object('reference', 'A-' || n)
+             FROM generate_series(1, 5000) AS n; ANALYZE deliveries",
+        );
+        let (archive, _) = store_and_find(&url).await;
+        connect_released().await.unwrap();
+        for (tenant, count) in [(None, 1), (Some("default"), 1), (Some("other"), 0)] {
+            let found = archive.by_reference("A-7", tenant, None, Some("g"), 30).await.unwrap();
+            assert_eq!(found.len(), count);
+            let (conditions, _) = conditions("A-7", tenant, None, None);
+            let conditions = conditions.replace("$1", "'A-7'").replace("$2", "'other'");
+            let explain = format!("EXPLAIN SELECT record FROM deliveries WHERE {conditions} ORDER BY id DESC LIMIT 30");
+            let plan = server.administer(&url, &explain);
+            assert!(plan.contains("_reference"), "{plan}");
+        }
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 //!
 //! 1. Store the records in the archive, if there is one.
 //! 2. Count them in [`Removed`], and list them there as `deleting`, with one compare-and-swap.
-//! 3. Delete them by version.
+//! 3. Delete their index keys, and then the records by version.
 //!
 //! A sweep begins with step 3 for whatever is listed, so a gateway may die anywhere. A page is read only after that step, so it has no
 //! order that is counted already. If another gateway has counted meanwhile, the swap fails. Each order is thus counted once, without a lock.
@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use domain::keys::{self, REMOVED_DELIVERIES};
 use domain::removed::Removed;
-use kv_client::{Kv, KvError, OpResult, Swap, Version, op};
+use kv_api::MAX_BATCH_OPS;
+use kv_client::{Kv, KvError, OpResult, RawValue, Swap, Version, op};
 use serde::de::IgnoredAny;
 use service::metrics::prometheus_client::metrics::counter::Counter;
 use service::{Heartbeat, Shutdown};
@@ -20,6 +21,7 @@ use service::{Heartbeat, Shutdown};
 use super::archive::Archive;
 use super::record::Record;
 use crate::clock::Clock;
+use crate::order_index::Indexed;
 
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
@@ -91,7 +93,25 @@ impl Sweeper {
         }
     }
 
+    /// The keys go first, because only the records say what they are.
+    async fn delete_index_keys(&self, removed: &Removed) -> Result<(), KvError> {
+        let record_keys: Vec<String> = removed.deleting.keys().map(|id| keys::delivery(id)).collect();
+        let stored = self.kv.get_many::<Box<RawValue>>(record_keys).await?;
+        let mut index_keys = Vec::new();
+        for ((id, (_, version)), stored) in removed.deleting.iter().zip(stored) {
+            if let Some(stored) = stored?.filter(|stored| stored.version.0 == *version) {
+                index_keys.extend(Indexed::read(&stored.value).keys(id));
+            }
+        }
+        for some in index_keys.chunks(MAX_BATCH_OPS) {
+            let deleted = self.kv.batch(some.iter().map(op::delete).collect(), false).await?;
+            deleted.into_iter().try_for_each(OpResult::check)?;
+        }
+        Ok(())
+    }
+
     async fn delete_listed(&self, removed: &mut Removed) -> Result<(), KvError> {
+        self.delete_index_keys(removed).await?;
         let listed = std::mem::take(&mut removed.deleting);
         let ops = listed
             .iter()

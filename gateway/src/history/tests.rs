@@ -6,10 +6,12 @@ use std::task::Poll;
 use domain::keys::{self, DELIVERY_PREFIX};
 use kv_client::testing::FakeKv;
 use serde_json::json;
+use serde_json::value::to_raw_value;
 use service::metrics::prometheus_client::metrics::counter::Counter;
 
 use super::Sweeper;
 use crate::clock::id_at;
+use crate::order_index::Indexed;
 use crate::stats::Stats;
 
 const START: f64 = 1_800_000_000.0;
@@ -26,10 +28,11 @@ async fn old_orders() -> FakeKv {
             _ => ("delivered", Some(START)),
         };
         let at = START + f64::from(n);
-        kv.set(
-            &keys::delivery(&id_at(at)),
-            &json!({"status": status, "timestamp": at, "delivered_at": end}),
-        );
+        let record = json!({"status": status, "timestamp": at, "delivered_at": end, "reference": format!("A-{n}")});
+        kv.set(&keys::delivery(&id_at(at)), &record);
+        for key in Indexed::read(&to_raw_value(&record).unwrap()).keys(&id_at(at)) {
+            kv.set(&key, &true);
+        }
     }
     kv.set(&keys::open(&id_at(START + 7.0)), &json!({}));
     kv
@@ -79,6 +82,7 @@ async fn counts_stay_while_sweeps_race_and_die() {
     }
     sweeper(&kv).sweep().await.unwrap();
     assert_eq!(kv.with(|store| store.keys(DELIVERY_PREFIX).len()), 2);
+    assert_eq!(kv.with(|store| store.keys(keys::ORDER_INDEX_PREFIX).len()), 2);
     assert_eq!(running.refresh().await.unwrap(), before);
     assert_eq!(stats(&kv, NOW).refresh().await.unwrap(), before);
 }
