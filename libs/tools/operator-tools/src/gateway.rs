@@ -112,7 +112,7 @@ impl Gateway {
             orders.extend(
                 page.items
                     .into_iter()
-                    .filter(|order| order.is_open() || order.timestamp >= since_sec),
+                    .filter(|order| order.is_open() || order.due_at() >= since_sec),
             );
             let Some(next) = page.next else {
                 return Ok(Orders {

@@ -17,7 +17,7 @@ pub(super) const ORDERS_READ: usize = 200;
 /// Asks all services.
 #[derive(Debug)]
 pub(super) struct Collector {
-    lb: Gateway,
+    pub(super) lb: Gateway,
     kvfront: Gateway,
 }
 
@@ -27,6 +27,8 @@ pub(super) struct Snapshot {
     pub(super) stats: Option<Stats>,
     pub(super) drones: Vec<Drone>,
     pub(super) newest: Vec<Order>,
+    /// The orders with the reference that was searched for, if there is one.
+    pub(super) found: Option<Vec<Order>>,
     pub(super) cluster: Option<Cluster>,
     pub(super) traffic: Option<Traffic>,
     /// Which services did not answer, and why.
@@ -60,6 +62,7 @@ pub(super) struct Point {
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Order {
     pub(super) drone_id: Option<String>,
+    pub(super) reference: Option<String>,
     pub(super) weight: Option<f64>,
     pub(super) origin: Option<Point>,
     pub(super) destination: Option<Point>,
@@ -128,6 +131,7 @@ impl Collector {
             stats: stats.map_err(&mut note).ok(),
             drones: drones.map_err(&mut note).map(|list| list.items).unwrap_or_default(),
             newest: orders.map_err(&mut note).map(|list| list.items).unwrap_or_default(),
+            found: None,
             cluster: cluster.map_err(&mut note).ok(),
             traffic: traffic.map_err(&mut note).ok(),
             errors: Vec::new(),

@@ -95,7 +95,14 @@ impl Dashboard {
             fleet: Fleet::new(&snapshot.drones),
             cluster: snapshot.cluster.clone(),
             traffic: snapshot.traffic.map(|traffic| Rates::new(traffic, before)),
-            newest: snapshot.newest.iter().take(orders).map(shown).collect(),
+            newest: snapshot
+                .found
+                .as_ref()
+                .unwrap_or(&snapshot.newest)
+                .iter()
+                .take(orders)
+                .map(shown)
+                .collect(),
             errors: snapshot.errors.clone(),
         }
     }
@@ -217,10 +224,12 @@ impl Orders {
                 .for_each(|to| histogram.add(tenths((to - from).max(0.0))));
         };
         for Order { order, .. } in newest {
-            took(&mut assign, order.timestamp, order.assigned_at);
-            took(&mut deliver, order.timestamp, order.delivered_at);
+            took(&mut assign, order.due_at(), order.assigned_at);
+            took(&mut deliver, order.due_at(), order.delivered_at);
         }
-        let open = newest.iter().filter(|order| order.order.is_open());
+        let open = newest
+            .iter()
+            .filter(|order| order.order.is_waiting_or_flying(stats.now));
         Self {
             by_status: STATUSES
                 .iter()
@@ -233,7 +242,7 @@ impl Orders {
             deliver_p50_ms: deliver.percentile_ms(50),
             deliver_p95_ms: deliver.percentile_ms(95),
             oldest_open_sec: open
-                .map(|order| stats.now - order.order.timestamp)
+                .map(|order| stats.now - order.order.due_at())
                 .max_by(f64::total_cmp),
         }
     }

@@ -6,6 +6,7 @@
 mod collect;
 mod dashboard;
 mod layout;
+mod search;
 mod table;
 mod terminal;
 #[cfg(test)]
@@ -63,6 +64,10 @@ pub struct Args {
     #[arg(long, default_value = "10", value_parser = orders, value_name = "N")]
     pub orders: usize,
 
+    /// List the orders with exactly this reference, however old
+    #[arg(long, value_parser = search::reference, value_name = "TEXT")]
+    pub reference: Option<String>,
+
     /// Print once and end
     #[arg(long)]
     pub once: bool,
@@ -83,14 +88,15 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let kvfront = args.port_base.url(args.kv_url.as_deref(), ports::KVFRONT)?;
     let collector = Collector::new(&lb, &kvfront, &args.client.credentials()?)?;
     let interval = Duration::try_from_secs_f64(args.interval)?;
+    let reference = args.reference.as_deref().unwrap_or_default();
     let is_once = args.once || args.json || !std::io::stdout().is_terminal();
     if !is_once && let Ok(terminal) = Terminal::open() {
-        interact(terminal, &collector, interval, args.orders, &shutdown).await?;
+        interact(terminal, &collector, interval, args.orders, reference, &shutdown).await?;
         return Ok(0);
     }
     let (mut window, mut is_first) = (RateWindow::default(), true);
     loop {
-        let dashboard = window.add(Instant::now(), &collector.collect().await, args.orders);
+        let dashboard = window.add(Instant::now(), &collector.collect_with(reference).await, args.orders);
         if is_once && !is_first {
             screen::answer(&if args.json {
                 format!("{}\n", serde_json::to_string(&dashboard)?)
@@ -115,25 +121,32 @@ async fn interact(
     collector: &Collector,
     interval: Duration,
     orders: usize,
+    reference: &str,
     shutdown: &Shutdown,
 ) -> std::io::Result<()> {
-    let look_after = |pause| {
+    let look_after = |pause, reference: String| {
         Box::pin(async move {
             tokio::time::sleep(pause).await;
-            (Instant::now(), collector.collect().await)
+            (Instant::now(), collector.collect_with(&reference).await)
         })
     };
-    let mut look = look_after(Duration::ZERO);
+    let mut asked = reference.to_owned();
+    let mut look = look_after(Duration::ZERO, asked.clone());
     let (mut window, mut view, mut snapshot) = (RateWindow::default(), View::new(Table::Orders), Snapshot::default());
     let mut dashboard = Dashboard::new(&snapshot, None, 0);
+    view.search.clone_from(&asked);
     loop {
+        if view.reference() != asked {
+            view.reference().clone_into(&mut asked);
+            look = look_after(search::TYPING_PAUSE, asked.clone());
+        }
         view.refresh(&snapshot);
         terminal.draw(&layout::lines(&dashboard, &view, Terminal::size(), orders))?;
         tokio::select! {
             (at, newer) = &mut look => {
                 dashboard = window.add(at, &newer, 0);
                 snapshot = newer;
-                look = look_after(interval);
+                look = look_after(interval, asked.clone());
             }
             event = terminal.events.recv() => match event {
                 Some(Event::Key(key)) if view.press(key).is_break() => return Ok(()),

@@ -7,6 +7,9 @@ use super::collect::{Drone, Order, Point, Snapshot};
 /// Columns of each table.
 pub(super) const COLUMNS: usize = 5;
 
+/// The name of the detail that a search looks at.
+const REFERENCE: &str = "reference";
+
 /// Which list is shown.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Table {
@@ -43,7 +46,7 @@ impl Table {
     pub(super) fn rows(self, snapshot: &Snapshot) -> Vec<Row> {
         let now = snapshot.stats.as_ref().map(|stats| stats.now);
         match self {
-            Self::Orders => snapshot.newest.iter().map(|order| Row::of_order(order, now)).collect(),
+            Self::Orders => snapshot.known_orders().map(|order| Row::of_order(order, now)).collect(),
             Self::Drones => snapshot.drones.iter().map(Row::of_drone).collect(),
         }
     }
@@ -52,13 +55,17 @@ impl Table {
 impl Row {
     fn of_order(record: &Order, now: Option<f64>) -> Self {
         let order = &record.order;
-        let after = |at: Option<f64>| at.map(|at| format!("after {:.1} s", at - order.timestamp));
+        let after = |at: Option<f64>| at.map(|at| format!("after {:.1} s", at - order.due_at()));
         let weight = record.weight.map(|kg| format!("{kg:.1}"));
         let age = now.map(|now| format!("{:.0}", (now - order.timestamp).max(0.0)));
         let expected = record
             .delivery_eta
             .zip(now)
             .map(|(at, now)| format!("in {:.0} s", (at - now).max(0.0)));
+        let due = now
+            .map(|now| order.due_at() - now)
+            .filter(|sec| *sec >= 1.0)
+            .map(|sec| format!("in {sec:.0} s"));
         Self {
             cells: [
                 Some(order.id.clone()),
@@ -69,9 +76,11 @@ impl Row {
             ]
             .map(or_dash),
             details: vec![
+                (REFERENCE, record.reference.clone()),
                 ("from", record.origin.map(place)),
                 ("to", record.destination.map(place)),
                 ("waits", record.waits_for.clone()),
+                ("due", due),
                 ("assigned", after(order.assigned_at)),
                 ("picked up", after(order.picked_up_at)),
                 ("arrived", after(order.delivered_at)),
@@ -103,9 +112,17 @@ impl Row {
         &self.cells[0]
     }
 
-    /// Whether a cell contains `text`, which is in lower case.
+    /// Whether a cell or the reference contains `text`, which is in lower case.
     pub(super) fn contains(&self, text: &str) -> bool {
-        self.cells.iter().any(|cell| cell.to_lowercase().contains(text))
+        let reference = self
+            .details
+            .iter()
+            .filter(|(name, _)| *name == REFERENCE)
+            .flat_map(|(_, value)| value);
+        self.cells
+            .iter()
+            .chain(reference)
+            .any(|cell| cell.to_lowercase().contains(text))
     }
 
     /// Compares one column. A number at the end of a cell counts by its value, so `drone-2` comes before `drone-10`.

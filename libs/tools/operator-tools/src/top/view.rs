@@ -10,7 +10,7 @@ use super::table::{COLUMNS, Row, Table};
 /// Rows that Page Up and Page Down move by.
 const PAGE_ROWS: isize = 10;
 /// Longest search text, bytes.
-const SEARCH_MAX: usize = 100;
+const SEARCH_MAX: usize = domain::order::REFERENCE_MAX_BYTES;
 
 /// What the keys act on.
 #[derive(Debug)]
@@ -66,6 +66,11 @@ impl View {
         }
     }
 
+    /// The reference to search older orders for; empty for none.
+    pub(super) fn reference(&self) -> &str {
+        if self.table == Table::Orders { &self.search } else { "" }
+    }
+
     /// The index of the row under the cursor.
     pub(super) fn cursor(&self) -> usize {
         self.rows
@@ -92,7 +97,7 @@ impl View {
 
     fn press_in_search(&mut self, code: KeyCode) {
         match code {
-            KeyCode::Char(letter) if self.search.len() < SEARCH_MAX => self.search.push(letter),
+            KeyCode::Char(letter) if self.search.len() + letter.len_utf8() <= SEARCH_MAX => self.search.push(letter),
             KeyCode::Backspace => _ = self.search.pop(),
             KeyCode::Enter => self.mode = Mode::List,
             KeyCode::Esc => (self.mode, self.search) = (Mode::List, String::new()),
