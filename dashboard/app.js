@@ -13,6 +13,7 @@ import { Light } from "/dashboard/light.js";
 import { LiveMap } from "/dashboard/map.js";
 import { notice } from "/dashboard/notice.js";
 import { OrderForm } from "/dashboard/order-form.js";
+import { OrderSearch } from "/dashboard/order-search.js";
 import { Playback } from "/dashboard/playback.js";
 import { Promises } from "/dashboard/promises.js";
 import { cached } from "/dashboard/request.js";
@@ -44,6 +45,7 @@ const playback = new Playback(byId("playback"), byId("map-badge"), store, (scene
 const selection = new Selection(byId("detail"), map, select);
 const filters = new Filters(byId("filters"), map, show);
 const ordersTable = new Table(ORDERS, (order) => toggle({ order }), show);
+const orderSearch = new OrderSearch(() => show("orders"));
 const fleetTable = new Table(FLEET, (drone) => toggle({ drone }), show);
 const form = new OrderForm(byId("order-form"), map, (order) => select({ order: order.id }));
 
@@ -79,7 +81,7 @@ function show(only = null) {
   showMapState(scene);
 }
 
-/// The page has only the newest orders. Older ones are fetched by their whole id, or by their status.
+/// The page has only the newest orders. Older ones are fetched by their whole id, their reference, or their status.
 function olderOrders(scene) {
   const { sought, status: { value: status } } = ordersTable;
   if (WHOLE_ID.test(sought)) return [scene.order(sought)];
@@ -88,8 +90,9 @@ function olderOrders(scene) {
 }
 
 function showOrders(scene) {
-  const older = olderOrders(scene).filter((order) => order && !scene.orders.has(order.id));
-  ordersTable.show([...scene.orders.values(), ...older], map.selected.order, scene.now());
+  const found = orderSearch.find(scene.isLive ? ordersTable.search.value.trim() : "", ordersTable.status.value);
+  const older = new Map([...olderOrders(scene), ...found].filter((order) => order && !scene.orders.has(order.id)).map((order) => [order.id, order]));
+  ordersTable.show([...scene.orders.values(), ...older.values()], map.selected.order, scene.now());
   byId("orders-partial").hidden = store.hasAllOrders;
   byId("orders-empty").hidden = !scene.whole || scene.orders.size > 0;
 }

@@ -3,6 +3,7 @@
 import { button, el, setBadge } from "/dashboard/dom.js";
 import { clock, expected, reason, waitsFor } from "/dashboard/format.js";
 import { number, statusName, t } from "/dashboard/i18n.js";
+import { termFacts } from "/dashboard/order-terms.js";
 
 export class CardBody {
   /** @param {HTMLElement} root @param {(what: {drone?: string, order?: string}) => void} [select] what a link does */
@@ -24,7 +25,8 @@ export class CardBody {
     if (focused) [...root.querySelectorAll("[data-key]")].find((node) => node.dataset.key === focused)?.focus({ preventScroll: true });
   }
 
-  make({ facts, title, steps, links, note }) {
+  make({ facts, title, steps, links, note, warning }) {
+    if (warning) return el("p", { class: "order-warning", role: "alert" }, warning);
     if (facts) return el("dl", { class: "facts" }, ...facts.map(([name, value]) => el("div", {}, el("dt", {}, name), el("dd", {}, value))));
     if (title) return el("h4", {}, title);
     if (steps) return el("ol", { class: "steps" }, ...steps.map(({ text, when, tone }) => el("li", { "data-tone": tone }, el("span", {}, text), el("time", { class: "muted" }, when))));
@@ -48,6 +50,7 @@ export function orderFacts(order, now) {
     order.waits_for && [t("detail.waits"), waitsFor(order.waits_for)],
     order.reason && [t("detail.reason"), reason(order.reason)],
     order.reference && [t("detail.reference"), String(order.reference)],
+    ...termFacts(order),
     [t("weight"), `${number(order.weight)} kg`],
   ].filter(Boolean);
 }

@@ -14,6 +14,7 @@ addWords({
   "waits.near": ["no {type} drone near; one that is {km} km away may come {sec} s after the order", "nessun drone {type} vicino; uno a {km} km può partire {sec} s dopo l’ordine"],
   "waits.battery": ["no {type} drone with enough battery; one has to charge first", "nessun drone {type} con batteria sufficiente; uno deve prima ricaricarsi"],
   "waits.way": ["no way around the no-fly zones", "nessun percorso attorno alle zone con divieto di volo"],
+  "waits.time": ["its scheduled time", "l’orario programmato"],
   "waits.turn": ["its turn has come", "è il suo turno"],
 });
 
@@ -24,6 +25,7 @@ const WAITS = {
   "waits.near": /^no (?<type>\w+) drone near; one that is (?<km>\d+) km away may come (?<sec>[\d.]+) s/,
   "waits.battery": /^no (?<type>\w+) drone with enough battery/,
   "waits.way": /^no way around the no-fly zones$/,
+  "waits.time": /^scheduled for later/,
   "waits.turn": /^its turn has come$/,
 };
 

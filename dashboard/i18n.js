@@ -59,7 +59,7 @@ const WORDS = {
   "leg.to_destination": ["parcel on board", "pacco a bordo"],
   "orders": ["Orders", "Ordini"],
   "orders.empty": ["No orders yet.", "Ancora nessun ordine."],
-  "orders.partial": ["Only recent orders are listed and saved. A whole id finds any.", "Si elencano e salvano solo gli ordini recenti. Un id intero trova gli altri."],
+  "orders.partial": ["Only recent orders are listed and saved. A whole id or reference finds any.", "Si elencano e salvano solo gli ordini recenti. Un id o un riferimento intero trova gli altri."],
   "fleet": ["Fleet", "Flotta"],
   "fleet.empty": ["No drones yet.", "Ancora nessun drone."],
   "orders.search": ["Search the orders by id, reference, drone or zone", "Cerca gli ordini per id, riferimento, drone o zona"],

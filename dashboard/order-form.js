@@ -1,9 +1,10 @@
-// Places an order: two clicks on the map, or typed coordinates, and a weight.
+// Places an order: two clicks on the map, or typed coordinates, a weight, and optional terms.
 
 import { byId, setText } from "/dashboard/dom.js";
 import { point } from "/dashboard/format.js";
 import { addWords, language, onLanguage, t } from "/dashboard/i18n.js";
 import { notice } from "/dashboard/notice.js";
+import { checkTerm, keepWarning, termsOf } from "/dashboard/order-terms.js";
 import { causeOf, idempotencyKey, request } from "/dashboard/request.js";
 
 addWords({
@@ -88,6 +89,7 @@ export class OrderForm {
 
   /** What is wrong with a field, as a function that gives the words; null when it is good. */
   check(name) {
+    if (name === "reference" || name === "deadline") return checkTerm(name, this.fields);
     const text = this.fields[name].value;
     const say = (key) => () => t(key, { field: t(`form.${name}`), text, example: point(this.map.city?.exampleTrip()?.origin) });
     if (name === "weight") return weightOf(text) > 0 ? null : say("form.noWeight");
@@ -97,7 +99,7 @@ export class OrderForm {
 
   order() {
     const { origin, destination, weight } = this.fields;
-    return { origin: pointOf(origin.value), destination: pointOf(destination.value), weight: weightOf(weight.value) };
+    return { origin: pointOf(origin.value), destination: pointOf(destination.value), weight: weightOf(weight.value), ...termsOf(this.fields) };
   }
 
   show(complaint = this.complaint) {
@@ -108,7 +110,7 @@ export class OrderForm {
   }
 
   async send() {
-    const wrong = ["origin", "destination", "weight"].find((name) => this.check(name));
+    const wrong = ["origin", "destination", "weight", "reference", "deadline"].find((name) => this.check(name));
     if (wrong) {
       this.fields[wrong].focus();
       this.show(this.check(wrong));
@@ -120,7 +122,9 @@ export class OrderForm {
     if (this.attempt?.text !== text) this.attempt = { text, key: idempotencyKey() };
     this.fields.send.disabled = true;
     try {
-      const placed = await request("/deliveries", { body, headers: { "Idempotency-Key": this.attempt.key } });
+      let warning = null;
+      const placed = await request("/deliveries", { body, headers: { "Idempotency-Key": this.attempt.key }, onWarning: (text) => { warning = text; } });
+      if (warning) keepWarning(placed.id, warning);
       this.attempt = null;
       this.close();
       this.onPlaced(placed);

@@ -6,6 +6,7 @@ import { button, el, setAttribute, setBadge, setText } from "/dashboard/dom.js";
 import { amount, point, shortId, zone } from "/dashboard/format.js";
 import { t, typeName } from "/dashboard/i18n.js";
 import { OrderActions } from "/dashboard/order-actions.js";
+import { warningOf } from "/dashboard/order-terms.js";
 
 const FLOWN_MAX = 12;
 
@@ -65,6 +66,7 @@ export class Panel {
     }
     const facts = [...orderFacts(order, scene.now()), [t("route"), `${zone(order.origin_zone)} → ${zone(order.destination_zone)}`]];
     const links = order.drone_id ? [{ drone: order.drone_id, text: order.drone_id }] : [];
-    this.fill(title, order.status, [{ facts }, { links }, { title: t("detail.history") }, { steps: orderSteps(order) }]);
+    const warning = warningOf(id);
+    this.fill(title, order.status, [...(warning ? [{ warning }] : []), { facts }, { links }, { title: t("detail.history") }, { steps: orderSteps(order) }]);
   }
 }

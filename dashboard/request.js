@@ -17,13 +17,14 @@ const CLOCK_TOLERANCE_SEC = 2; // the header `Date` has whole seconds
 let clockOffsetSec = 0;
 
 /** The answer's JSON. An error has the server's own words and its `status`, which is missing when nothing answered. */
-export async function request(path, { body, method = body ? "POST" : "GET", headers = {} } = {}) {
+export async function request(path, { body, method = body ? "POST" : "GET", headers = {}, onWarning } = {}) {
   const signal = AbortSignal.timeout(method === "GET" ? READ_TIMEOUT_MS : CHANGE_TIMEOUT_MS);
   const content = body ? { body: JSON.stringify(body), headers: { "Content-Type": "application/json", ...headers } } : { headers };
   const answer = await fetch(path, { method, signal, ...content }).catch(() => null);
   if (!answer) throw new Error(t("request.silent"));
   const offset = (Date.parse(answer.headers.get("Date")) - Date.now()) / 1000;
   if (Math.abs(offset - clockOffsetSec) > CLOCK_TOLERANCE_SEC) clockOffsetSec = offset;
+  if (answer.headers.has("X-Warning")) onWarning?.(answer.headers.get("X-Warning"));
   if (answer.ok) return answer.json();
   const { status } = answer;
   if (status === 401) checkSession();

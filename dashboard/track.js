@@ -13,6 +13,7 @@ import { setTabTitle } from "/dashboard/tab-title.js";
 addWords({
   "track.loading": ["Looking for your order …", "Cerco il tuo ordine …"],
   "track.unknown": ["There is no order at this address.", "Non c’è nessun ordine a questo indirizzo."],
+  "track.scheduled": ["Your order is scheduled for later", "Il tuo ordine è programmato per più tardi"],
   "track.pending": ["Your order waits for a drone", "Il tuo ordine attende un drone"],
   "track.to_origin": ["A drone is coming for your parcel", "Un drone va a ritirare il tuo pacco"],
   "track.to_destination": ["Your parcel is on its way", "Il tuo pacco è in viaggio"],
@@ -45,7 +46,8 @@ async function look() {
 }
 
 function show() {
-  const headline = t(`track.${order ? (order.leg ?? order.status) : order === null ? "unknown" : "loading"}`);
+  const isScheduled = order?.status === "pending" && order.not_before > serverTime();
+  const headline = t(`track.${isScheduled ? "scheduled" : order ? (order.leg ?? order.status) : order === null ? "unknown" : "loading"}`);
   setText(byId("headline"), headline);
   setTabTitle(headline);
   setText(byId("trouble"), isSilent ? t("track.silent") : "");

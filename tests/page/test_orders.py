@@ -1,0 +1,99 @@
+"""The order form with its optional terms, and the search by reference."""
+
+import re
+import time
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from layout import check_layouts, each_layout
+from people import serious_faults
+from playwright.sync_api import Page, expect
+from small_system import System, request, running
+
+PLACE = {"lat": 41.89, "lon": 12.49}
+# More than the page loads, so that it does not have the oldest.
+OLD_ORDERS = 1_100
+
+
+def open_form(page: Page, system: System) -> None:
+    page.goto(f"{system.lb}/dashboard")
+    expect(page.locator("#map-box")).to_have_attribute("data-state", "full")
+    page.get_by_role("button", name="New order").click()
+    page.get_by_label("Pick-up").fill("41.89, 12.49")
+    page.get_by_label("Destination").fill("41.91, 12.46")
+
+
+def local(unix_sec: int) -> str:
+    return datetime.fromtimestamp(unix_sec).astimezone().strftime("%Y-%m-%dT%H:%M")
+
+
+def old_order(number: int, reference: str) -> dict[str, Any]:
+    order = {"id": f"01900000-{number:04x}-7000-8000-{number:012}", "status": "delivered", "reference": reference}
+    return order | {"origin": PLACE, "destination": PLACE, "weight": 1, "timestamp": 1.7e9 + number}
+
+
+def test_the_form_takes_the_terms_and_the_card_shows_them(page: Page, system: System) -> None:
+    open_form(page, system)
+    form, card = page.locator("#order-form"), page.get_by_test_id("detail")
+    tomorrow = (int(time.time()) // 60 + 24 * 60) * 60
+    form.get_by_label("Weight").fill("1500")
+    form.get_by_label("Reference").fill("é" * 513)
+    form.get_by_label("Priority").select_option("high")
+    form.get_by_label("Not before").fill(local(tomorrow))
+    form.get_by_label("Deadline").fill(local(tomorrow - 3_600))
+    form.get_by_role("button", name="Place order").click()
+    expect(form.get_by_role("alert")).to_contain_text("too long")
+    form.get_by_label("Reference").fill("<b>A&1</b>")
+    form.get_by_label("Reference").press("Enter")
+    expect(form.get_by_role("alert")).to_contain_text("earlier than")
+    expect(form.get_by_label("Deadline")).to_be_focused()
+    check_layouts(page, "order-form")
+    assert not serious_faults(page)
+
+    form.get_by_label("Deadline").fill(local(tomorrow + 3_600))
+    form.get_by_role("button", name="Place order").click()
+    for text in ("<b>A&1</b>", "Priorityhigh", "Not before", "Deadline", "its scheduled time", "Arrival"):
+        expect(card).to_contain_text(text)
+    for _, language in each_layout(page, "order-card"):
+        expect(card.get_by_role("alert")).to_contain_text({"en": "unusually heavy", "it": "peso insolito"}[language])
+    (order,) = system.call("GET", "/deliveries?reference=%3Cb%3EA%261%3C/b%3E")["items"]
+    terms = [order[name] for name in ("status", "priority", "not_before", "deadline")]
+    assert terms == ["pending", "high", tomorrow, tomorrow + 3_600]
+
+    page.goto(f"{system.lb}/track/{order['id']}")
+    expect(page.locator("#headline")).to_have_text("Your order is scheduled for later")
+
+
+def test_empty_terms_are_not_sent(page: Page, system: System) -> None:
+    open_form(page, system)
+    with page.expect_request(lambda sent: sent.method == "POST") as sent:
+        page.get_by_role("button", name="Place order").click()
+    assert set(sent.value.post_data_json or {}) == {"origin", "destination", "weight"}
+    expect(page.get_by_test_id("detail")).to_contain_text("1 kg")
+    expect(page.locator(".order-warning")).to_have_count(0)
+
+
+def test_a_reference_finds_orders_that_the_page_has_not_loaded(page: Page, tmp_path: Path) -> None:
+    with running(tmp_path, "order-search") as system:
+        orders = [old_order(number, "Box #7 & é" if number < 2 else f"B-{number}") for number in range(OLD_ORDERS)]
+        for some in (orders[:1_000], orders[1_000:]):
+            puts = [{"op": "put", "key": f"delivery:{order['id']}", "value": order} for order in some]
+            assert request("POST", f"{system.kv}/kv/batch", {"ops": puts}).status == 200
+        page.goto(f"{system.lb}/dashboard")
+        rows, note = page.get_by_test_id("order-row"), page.locator("#orders-search-note")
+        expect(page.locator("#orders-partial")).to_be_visible()
+        page.locator("#orders-search").fill("Box #7 & é")
+        expect(rows).to_have_count(2)
+        expect(note).to_be_hidden()
+        rows.first.get_by_role("button").click()
+        expect(page.get_by_test_id("detail")).to_contain_text("Box #7 & é")
+
+        searches = re.compile(r"/deliveries\?reference=")
+        page.route(searches, lambda route: route.fulfill(json={"items": [], "next": None, "complete": False}))
+        page.locator("#orders-search").fill("B-3000")
+        expect(note).to_contain_text("may be missing")
+        check_layouts(page, "order-search")
+        page.route(searches, lambda route: route.abort())
+        page.locator("#orders-search").fill("B-4000")
+        expect(note).to_contain_text("could not be searched")
