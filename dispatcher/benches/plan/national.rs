@@ -119,6 +119,7 @@ impl Fleet {
                 weight: [2.0, 5.0, 9.0][number % 3],
                 priority: None,
                 deadline: None,
+                not_before: None,
             };
             Delivery::new(format!("{number:06}"), &new, city, 0.0)
         };
