@@ -209,13 +209,7 @@ impl NewOrder {
     /// # Errors
     /// [`OrderError`] for the first end inside such a zone.
     pub fn check_no_fly_when_due(&self, no_fly: &NoFly, now: f64) -> Result<(), OrderError> {
-        self.check_ends(no_fly, |end| {
-            // Most places lie in no zone at any time, which is cheaper to find out.
-            no_fly.zone_of(end)?;
-            let in_force = no_fly.in_force(due_at(now, self.not_before));
-            let found = in_force.zones().get(in_force.zone_of(end)?)?;
-            no_fly.zones().iter().position(|zone| zone == found)
-        })
+        self.check_ends(no_fly, |end| no_fly.zone_in_force_at(end, due_at(now, self.not_before)))
     }
 
     fn check_ends(&self, no_fly: &NoFly, zone_of: impl Fn(Point) -> Option<usize>) -> Result<(), OrderError> {

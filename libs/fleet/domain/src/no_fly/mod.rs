@@ -190,6 +190,14 @@ impl NoFly {
         zones.get(holding.filter(|zone| zones[*zone].applies(now, now)).min()?)
     }
 
+    /// The index of the first zone that `point` is inside of and that is [in force](Self::in_force) at `at`, Unix seconds. It builds no
+    /// set of zones, so it is cheap for any time.
+    #[must_use]
+    pub fn zone_in_force_at(&self, point: Point, at: f64) -> Option<usize> {
+        let (zones, holding) = (self.zones(), self.router()?.walls.zones_at(point));
+        holding.filter(|zone| zones[*zone].applies(at, at + LEAD_SEC)).min()
+    }
+
     /// The place nearest to `point` that no zone holds: itself, or one at the edge of the zones that it is in.
     #[must_use]
     pub fn nearest_outside(&self, point: Point) -> Point {
