@@ -19,28 +19,44 @@ const CHECK_WORK: u64 = 64;
 /// The work of one turn: the searches from both ends take turns.
 const TURN_WORK: u64 = 1 << 16;
 
-/// Most turns, about a second in all. A way through a maze that needs more counts as not existing.
-const TURNS_MAX: u64 = 1 << 11;
+/// The search from the start gets this many times the work of that from the goal.
+const FORWARD_SHARE: u64 = 4;
+
+/// Most turns of a search: some tenths of a second.
+const TURNS_MAX: u64 = 1 << 10;
+
+/// The weight of the distance left in a search that hurries (weighted A*). Its way is at most this many times as long as the shortest.
+pub(super) const HURRY: f64 = 1.5;
+
+/// A search has used up its work.
+#[derive(Debug)]
+pub(super) struct Exhausted;
 
 /// The bends of the shortest way between two places that no obstacle's core holds; `None` if there is no way.
 ///
-/// A search from an enclosed place ends soon, but one towards it would try the whole map. So a long search is also run backwards.
+/// In a maze where finding the shortest way takes too long, a longer one is accepted. If that takes too long as well, there is none.
 pub(super) fn bends(field: &Field, from: Place, to: Place) -> Option<Vec<Point>> {
-    let (mut forward, mut backward) = (Search::new(field, from, to), None);
+    let found = weighted(field, from, to, 1.0).or_else(|Exhausted| weighted(field, from, to, HURRY));
+    found.ok().flatten()
+}
+
+/// A search from an enclosed place ends soon, but one towards it would try the whole map. So a long search is also run backwards.
+pub(super) fn weighted(field: &Field, from: Place, to: Place, weight: f64) -> Result<Option<Vec<Point>>, Exhausted> {
+    let (mut forward, mut backward) = (Search::new(field, from, to, weight), None);
     for turn in 1..=TURNS_MAX {
         match forward.run(turn * TURN_WORK) {
-            Outcome::Found(last) => return Some(forward.bends_back_from(last).into_iter().rev().collect()),
-            Outcome::NoWay => return None,
+            Outcome::Found(last) => return Ok(Some(forward.bends_back_from(last).into_iter().rev().collect())),
+            Outcome::NoWay => return Ok(None),
             Outcome::Paused => {}
         }
-        let backward = backward.get_or_insert_with(|| Search::new(field, to, from));
-        match backward.run(turn * TURN_WORK) {
-            Outcome::Found(last) => return Some(backward.bends_back_from(last)),
-            Outcome::NoWay => return None,
+        let backward = backward.get_or_insert_with(|| Search::new(field, to, from, weight));
+        match backward.run(turn * TURN_WORK / FORWARD_SHARE) {
+            Outcome::Found(last) => return Ok(Some(backward.bends_back_from(last))),
+            Outcome::NoWay => return Ok(None),
             Outcome::Paused => {}
         }
     }
-    None
+    Err(Exhausted)
 }
 
 enum Outcome {
@@ -77,7 +93,7 @@ struct Stop {
 
 /// A straight flight from a stop that may be blocked.
 struct Step {
-    /// No way with this step is shorter.
+    /// With a weight of 1, no way with this step is shorter.
     least_km: f64,
     stop: usize,
     /// `None` for the goal.
@@ -108,6 +124,8 @@ impl Eq for Step {}
 struct Search<'a> {
     field: &'a Field,
     goal: Place,
+    /// How much the distance left counts; 1 finds the shortest way.
+    weight: f64,
     known: Vec<Known<'a>>,
     /// The first is the start.
     stops: Vec<Stop>,
@@ -118,10 +136,11 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(field: &'a Field, from: Place, goal: Place) -> Self {
+    fn new(field: &'a Field, from: Place, goal: Place, weight: f64) -> Self {
         let mut search = Self {
             field,
             goal,
+            weight,
             known: Vec::new(),
             stops: Vec::with_capacity(32),
             steps: BinaryHeap::with_capacity(32),
@@ -262,7 +281,7 @@ impl<'a> Search<'a> {
         let (from, there) = (&self.stops[stop], &self.corner(to).place);
         self.work += STEP_WORK;
         self.steps.push(Step {
-            least_km: from.km + from.place.km_to(there) + there.km_to(&self.goal),
+            least_km: from.km + from.place.km_to(there) + self.weight * there.km_to(&self.goal),
             stop,
             to: Some(to),
         });

@@ -6,6 +6,9 @@ use proptest::prelude::{ProptestConfig, Strategy, any, prop, prop_assert, prop_a
 
 use super::{at_180, cup, is_grown, place, square, stars, zone};
 use crate::geo::{Point, lon_near};
+use crate::no_fly::corner::Place;
+use crate::no_fly::router::Method;
+use crate::no_fly::search;
 use crate::no_fly::{CLEARANCE_DETOUR_MAX_KM, CLEARANCE_KM, NoFly, NoFlyZone};
 use crate::way::Way;
 
@@ -392,6 +395,18 @@ proptest! {
         let (way, km) = (exact.way(a, b), zones.way_km(a, b));
         let bends = f64::from(u32::try_from(way.bends().len()).unwrap());
         prop_assert!((way.km() - 1e-6..=way.km() + 1e-6 + 0.006 * bends).contains(&km), "{km} km instead of {way:?}");
+    }
+
+    #[test]
+    fn a_search_that_hurries_finds_a_way_of_bounded_length(zones in jumble(), a in place(), b in place()) {
+        prop_assume!([a, b].iter().all(|p| !is_inside(&zones, *p) && apart_km(&zones, (*p, *p)) > 0.01));
+        let Method::Many(field) = &zones.router().unwrap().method else { unreachable!("a jumble is grown") };
+        let on_map = |p| Place::of(&field.walls.plane, p);
+        let bends = search::weighted(field, on_map(a), on_map(b), search::HURRY).unwrap();
+        prop_assert_eq!(bends.is_some(), zones.way(a, b).exists());
+        if let Some(way) = bends.map(|bends| Way::through(a, bends, b)) {
+            prop_assert!(clearance_km(&zones, &way) > 0.0 && way.km() <= search::HURRY * zones.way_km(a, b));
+        }
     }
 
     #[test]
