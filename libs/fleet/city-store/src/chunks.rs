@@ -10,8 +10,11 @@ use serde::{Deserialize, Serialize};
 use crate::problem::Problem;
 use crate::source::Source;
 
-/// Most text in one chunk. As a JSON string it takes at most twice as much, which is half of the KV's largest value.
-const CHUNK_BYTES: usize = 256 * 1024;
+/// Most text in one chunk. It is far below the KV's largest value, so that a chunk does not hold up the requests behind it.
+const CHUNK_BYTES: usize = 128 * 1024;
+
+/// How many failed reads one pass over the chunks repeats. Starting again after each would never end on a busy KV.
+const RETRIES_MAX: u32 = 3;
 
 /// Largest geometry, in bytes of JSON.
 pub(crate) const GEOMETRY_MAX_BYTES: usize = 64 << 20;
@@ -162,10 +165,16 @@ impl Chunks {
         source: &dyn Source,
         key_of: fn(&Self, usize) -> String,
     ) -> Result<Result<String, Problem>, KvError> {
-        let mut text = String::new();
+        let (mut text, mut retries) = (String::new(), 0);
         for index in 0..self.count {
             let key = key_of(self, index);
-            let Some(found) = source.read(&key).await? else {
+            let found = loop {
+                match source.read(&key).await {
+                    Err(error) if error.is_outage() && retries < RETRIES_MAX => retries += 1,
+                    outcome => break outcome?,
+                }
+            };
+            let Some(found) = found else {
                 return Ok(Err(Problem::ChunkMissing(key)));
             };
             let Ok(piece) = serde_json::from_str::<String>(found.value.get()) else {

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use kv_client::KvError;
 
 use crate::head::Head;
-use crate::load::{self, Loaded, Reading};
+use crate::load::{self, Known, Loaded, Reading};
 use crate::snapshot::{Origin, Snapshot};
 use crate::source::Source;
 use crate::work::Size;
@@ -78,7 +78,7 @@ impl Follower {
         })
     }
 
-    /// Saves the next refresh the parsing of a city that [`store`](crate::store) has returned.
+    /// Saves the next refresh the reading of a city that [`store`](crate::store) has returned.
     pub fn expect(&mut self, stored: Loaded) {
         self.expected = Some(stored);
     }
@@ -102,7 +102,7 @@ impl Follower {
     }
 
     async fn read(&mut self, source: &dyn Source) -> Result<Origin, KvError> {
-        let head = self.read_key(source, ZONES_CONFIG, self.head.as_ref()).await?;
+        let head = self.read_head(source).await?;
         if head.as_ref().map(|head| &head.version) != self.head.as_ref().map(|head| &head.version) {
             self.copy = FallbackCopy::Due;
         }
@@ -113,7 +113,7 @@ impl Follower {
             return Ok(Origin::Stored);
         }
         // The fallback may be newer than the city in use: another program may have seen one that this one has missed.
-        self.fallback = self.read_key(source, ZONES_FALLBACK, self.fallback.as_ref()).await?;
+        self.fallback = self.read_fallback(source).await?;
         if let Some(loaded) = usable(self.fallback.as_ref()) {
             self.used = loaded;
             return Ok(Origin::LastGood);
@@ -134,14 +134,21 @@ impl Follower {
         })
     }
 
-    async fn read_key(
-        &self,
-        source: &dyn Source,
-        key: &str,
-        last: Option<&Reading>,
-    ) -> Result<Option<Reading>, KvError> {
-        let known: Vec<&Loaded> = self.expected.iter().chain([&self.used]).collect();
-        load::read(source, key, last, &known).await
+    async fn read_head(&self, source: &dyn Source) -> Result<Option<Reading>, KvError> {
+        let (trusted, parsed) = (self.expected.as_ref(), &self.used);
+        load::read(source, ZONES_CONFIG, self.head.as_ref(), Known { trusted, parsed }).await
+    }
+
+    /// Usually the fallback is the city in use, and then its chunks do not matter.
+    async fn read_fallback(&self, source: &dyn Source) -> Result<Option<Reading>, KvError> {
+        let (trusted, parsed) = (Some(&self.used), &self.used);
+        load::read(
+            source,
+            ZONES_FALLBACK,
+            self.fallback.as_ref(),
+            Known { trusted, parsed },
+        )
+        .await
     }
 
     /// A failure does not keep the city from being used. The next refresh tries again.

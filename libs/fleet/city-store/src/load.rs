@@ -49,12 +49,21 @@ impl Reading {
     }
 }
 
-/// Reads `key`; `None` if it is absent. `last` is the former result, and `known` are cities that need no parsing.
+/// Cities that a reader has already, so that a head which equals theirs costs less.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Known<'a> {
+    /// Its chunks are neither read nor parsed.
+    pub(crate) trusted: Option<&'a Loaded>,
+    /// Its chunks are verified, but not parsed.
+    pub(crate) parsed: &'a Loaded,
+}
+
+/// Reads `key`; `None` if it is absent. `last` is the former result.
 pub(crate) async fn read(
     source: &dyn Source,
     key: &str,
     last: Option<&Reading>,
-    known: &[&Loaded],
+    known: Known<'_>,
 ) -> Result<Option<Reading>, KvError> {
     let mut next = source.read(key).await?;
     for _ in 0..ATTEMPTS_MAX {
@@ -86,12 +95,15 @@ async fn load(
     source: &dyn Source,
     key: &str,
     found: &Found,
-    known: &[&Loaded],
+    known: Known<'_>,
 ) -> Result<Result<Loaded, Problem>, KvError> {
     let (chunks, head) = match Head::parse(&found.value).and_then(|head| Ok((head.chunks()?, head))) {
         Ok(parsed) => parsed,
         Err(problem) => return Ok(Err(problem)),
     };
+    if let Some(same) = known.trusted.filter(|trusted| trusted.head.tag == head.tag) {
+        return Ok(Ok(same.clone()));
+    }
     let (geometry, size) = match chunks {
         None => (None, Size::of_corners(found.value.get().len() / CORNER_BYTES)),
         Some(chunks) => match chunks.read(source, key).await? {
@@ -99,8 +111,8 @@ async fn load(
             Err(problem) => return Ok(Err(problem)),
         },
     };
-    if let Some(same) = known.iter().find(|known| known.head.tag == head.tag) {
-        return Ok(Ok(Loaded::clone(same)));
+    if known.parsed.head.tag == head.tag {
+        return Ok(Ok(known.parsed.clone()));
     }
     let parsed = size.run(move || {
         Ok(Loaded {

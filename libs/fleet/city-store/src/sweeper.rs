@@ -31,7 +31,7 @@ const FORMER_MAX: usize = 4;
 const SETS_MAX: usize = 256;
 
 /// Chunks that are deleted in one request.
-const PAGE: usize = 8;
+const PAGE: usize = 4;
 
 /// Remembers since when each set is unused.
 #[derive(Debug, Default)]

@@ -64,6 +64,17 @@ async fn an_unusable_value_is_named_by_its_field_and_the_last_good_city_stays() 
 }
 
 #[tokio::test]
+async fn falling_back_to_the_city_in_use_reads_no_chunks() {
+    let fake = FakeKv::start().await;
+    set(&fake, large("a")).await;
+    let mut follower = started(&fake).await;
+    fake.set(ZONES_CONFIG, &json!({}));
+    let reads = fake.count(Call::Get);
+    assert_eq!(refresh(&mut follower, &fake).await.origin, Origin::LastGood);
+    assert_eq!(fake.count(Call::Get), reads + 2);
+}
+
+#[tokio::test]
 async fn a_program_that_has_missed_a_good_city_takes_it_from_the_fallback() {
     let fake = FakeKv::start().await;
     set(&fake, small("first")).await;

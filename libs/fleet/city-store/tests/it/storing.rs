@@ -20,7 +20,7 @@ async fn a_small_city_is_whole_in_the_key_and_a_large_one_leaves_only_its_grid_t
 
     set(&fake, large("b")).await;
     let head = fake.value(ZONES_CONFIG).unwrap();
-    assert!(head.to_string().len() < 2_000 && head["chunks"]["count"] == 2, "{head}");
+    assert!(head.to_string().len() < 2_000 && head["chunks"]["count"] == 3, "{head}");
     assert_eq!(
         fake.record::<ZonesConfig>(ZONES_CONFIG).unwrap().zones,
         large("b").zones

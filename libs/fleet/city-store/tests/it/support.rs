@@ -20,7 +20,7 @@ pub(crate) fn small(name: &str) -> ZonesConfig {
     }
 }
 
-/// A city whose round area takes two chunks.
+/// A city whose round area takes three chunks.
 pub(crate) fn large(name: &str) -> ZonesConfig {
     let corner = |index: u32| {
         let (sin, cos) = (TAU * f64::from(index) / 6_000.0).sin_cos();
