@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use domain::delivery::{Delivery, OpenEntry};
 use domain::keys;
-use kv_client::{KvError, OpResult, Version, Versioned, key_of, op};
-use serde_json::Value;
+use kv_client::{KvError, OpResult, Version, key_of, op};
 
 use super::{Engine, parse};
 use crate::limits::{

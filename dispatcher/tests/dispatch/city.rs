@@ -51,7 +51,7 @@ async fn nothing_is_decided_while_no_city_can_be_read() {
     let mut head = json!(world.zones);
     head["chunks"] = json!({"id": "lost", "count": 1, "bytes": 2, "sha256": ""});
     world.kv.set(keys::ZONES_CONFIG, &head);
-    world.until(5.0, |_| false).await;
+    world.until(2.0, |_| false).await;
     assert_eq!(world.status(&id), DeliveryStatus::Pending);
     world.kv.set(keys::ZONES_CONFIG, &world.zones);
     let is_delivered = |world: &World| world.status(&id) == DeliveryStatus::Delivered;

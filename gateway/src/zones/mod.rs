@@ -31,8 +31,11 @@ mod routes;
 pub(crate) use loops::start;
 pub(crate) use routes::routes;
 
-/// Longest time that a request waits for the gateway to read a city.
+/// Longest time that a request waits for a KV that may be down.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Longest time that an order waits for a newer city that the KV is known to have. A large one takes a while to prepare.
+const NEWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Cities that are received and converted at a time. Each may take several times its size in memory.
 const UPLOADS_MAX: usize = 2;
@@ -128,13 +131,10 @@ impl Zones {
         if fits(order.origin) && fits(order.destination) {
             return Ok(());
         }
-        let newer = async {
-            if self.is_outdated(&known).await == Ok(true) {
-                self.until(|snapshot| snapshot.version != *version).await;
-            }
-        };
-        // If that takes too long, the known city decides, and the dispatcher checks the order again.
-        let _ = timeout(CATCH_UP_TIMEOUT, newer).await;
+        if timeout(CATCH_UP_TIMEOUT, self.is_outdated(&known)).await == Ok(Ok(true)) {
+            // If that takes too long, the known city decides, and the dispatcher checks the order again.
+            let _ = timeout(NEWER_TIMEOUT, self.until(|snapshot| snapshot.version != *version)).await;
+        }
         Ok(())
     }
 
