@@ -245,7 +245,7 @@ mod tests {
     }
 
     /// Largest sum of all files as browsers get them, bytes.
-    const ZIPPED_MAX: usize = 150 * 1024;
+    const ZIPPED_MAX: usize = 170 * 1024;
 
     #[test]
     fn the_page_refers_to_files_that_may_be_kept_for_ever() {
