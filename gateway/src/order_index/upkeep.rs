@@ -11,7 +11,6 @@
 use std::time::{Duration, Instant};
 
 use domain::keys::{self, ORDER_INDEX_PREFIX, ORDER_INDEX_PROGRESS};
-use kv_api::MAX_BATCH_OPS;
 use kv_client::{Kv, KvError, OpResult, Swap, op};
 use rand::RngExt;
 use serde::de::IgnoredAny;
@@ -32,6 +31,8 @@ const SETTLED_AFTER_SEC: f64 = REMEMBER_FOR.as_secs_f64() + 3_600.0;
 const AUDIT_EVERY_SEC: f64 = 86_400.0;
 /// Most pages of an audit in one turn, so that the check of new orders keeps up.
 const AUDIT_PAGES_MAX: usize = 20;
+/// Index keys that are checked and written at a time. A larger batch would hold up orders, and time out on a busy KV.
+const BATCH_KEYS: usize = 100;
 /// After each page the gateway rests this many times as long as the page took.
 const REST: u32 = 2;
 
@@ -125,7 +126,7 @@ impl Upkeep {
         let wanted: Vec<String> = (records.iter())
             .flat_map(|(id, record)| Indexed::read(record).keys(id))
             .collect();
-        for wanted in wanted.chunks(MAX_BATCH_OPS) {
+        for wanted in wanted.chunks(BATCH_KEYS) {
             let exist = self.exist(wanted).await?;
             let missing = wanted.iter().zip(exist).filter(|(_, exists)| !exists);
             let written = self
