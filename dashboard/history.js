@@ -8,7 +8,8 @@ const BIN_SEC = HOUR_SEC / BINS;
 
 /**
  * @typedef {object} Fact  the kept part of an order; times in Unix seconds, NaN: not yet
- * @property {number} at @property {number} assigned @property {number} pickedUp @property {number} delivered @property {number} ended
+ * @property {number} at  when it was due: its waiting time counts from then
+ * @property {number} placed @property {number} assigned @property {number} pickedUp @property {number} delivered @property {number} ended
  * @property {string} status @property {string} reason
  */
 
@@ -25,7 +26,8 @@ export class History {
     const time = (value) => (Number.isFinite(value) ? value : NaN);
     this.oldest = Math.min(this.oldest, order.timestamp);
     this.facts.set(order.id, {
-      at: order.timestamp,
+      at: Math.max(order.timestamp, time(order.not_before) || 0),
+      placed: order.timestamp,
       assigned: time(order.assigned_at),
       pickedUp: time(order.picked_up_at),
       delivered: time(order.delivered_at),
@@ -56,12 +58,13 @@ export class History {
     let waiting = 0; // at the beginning of the hour
     for (const fact of this.facts.values()) {
       const left = Number.isNaN(fact.assigned) ? fact.ended : fact.assigned; // no longer waiting
-      if (fact.at < begin && !(left < begin)) waiting += 1;
-      if (is(bin(fact.at))) {
-        ordered[bin(fact.at)] += 1;
-        change[bin(fact.at)] += 1;
+      if (is(bin(fact.placed))) ordered[bin(fact.placed)] += 1;
+      // An order that ended before it was due has never waited.
+      if (!(left < fact.at)) {
+        if (fact.at < begin && !(left < begin)) waiting += 1;
+        if (is(bin(fact.at))) change[bin(fact.at)] += 1;
+        if (is(bin(left))) change[bin(left)] -= 1;
       }
-      if (is(bin(left))) change[bin(left)] -= 1;
       if (is(bin(fact.assigned))) toAssign[bin(fact.assigned)].push(fact.assigned - fact.at);
       if (is(bin(fact.delivered))) {
         delivered[bin(fact.delivered)] += 1;

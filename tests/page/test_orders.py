@@ -13,7 +13,9 @@ from small_system import System, request, running
 
 PLACE = {"lat": 41.89, "lon": 12.49}
 # More than the page loads, so that it does not have the oldest.
-OLD_ORDERS = 1_100
+OLD_ORDERS = 1_002
+BATCH = 50
+SOUGHT = "Box #7 & é"
 
 
 def open_form(page: Page, system: System) -> None:
@@ -28,8 +30,9 @@ def local(unix_sec: int) -> str:
     return datetime.fromtimestamp(unix_sec).astimezone().strftime("%Y-%m-%dT%H:%M")
 
 
-def old_order(number: int, reference: str) -> dict[str, Any]:
-    order = {"id": f"01900000-{number:04x}-7000-8000-{number:012}", "status": "delivered", "reference": reference}
+def old_order(number: int) -> dict[str, Any]:
+    order = {"id": f"01900000-{number:04x}-7000-8000-{number:012}", "status": "delivered"}
+    order |= {"reference": SOUGHT} if number < 2 else {}
     return order | {"origin": PLACE, "destination": PLACE, "weight": 1, "timestamp": 1.7e9 + number}
 
 
@@ -65,6 +68,26 @@ def test_the_form_takes_the_terms_and_the_card_shows_them(page: Page, system: Sy
     expect(page.locator("#headline")).to_have_text("Your order is scheduled for later")
 
 
+def test_plots_and_promises_count_from_not_before(page: Page, system: System) -> None:
+    page.goto(f"{system.lb}/track/none")
+    now, placed = 1_800_000_000, {"timestamp": 1_800_000_000 - 3_000}
+    orders = [
+        placed | {"id": "flown", "status": "assigned", "not_before": now - 100, "assigned_at": now - 98},
+        placed | {"id": "early", "status": "pending", "not_before": now + 100},
+        placed | {"id": "cancelled", "status": "cancelled", "not_before": now + 100, "cancelled_at": now - 200},
+    ]
+    script = """async ([orders, now]) => {
+        const { History } = await import("/dashboard/history.js");
+        const { judge } = await import("/dashboard/slo.js");
+        const history = new History();
+        for (const order of orders) history.note(order);
+        const { backlog, assign95 } = history.bins(now);
+        const judged = [...history.facts.values()].map((fact) => judge(fact, { times: ["assigned"], maxSec: 40 }, now));
+        return [[...new Set(backlog)], assign95.filter(Boolean), judged.map((one) => one?.good ?? null)];
+    }"""
+    assert page.evaluate(script, [orders, now]) == [[0], [2], [True, None, None]]
+
+
 def test_empty_terms_are_not_sent(page: Page, system: System) -> None:
     open_form(page, system)
     with page.expect_request(lambda sent: sent.method == "POST") as sent:
@@ -76,18 +99,19 @@ def test_empty_terms_are_not_sent(page: Page, system: System) -> None:
 
 def test_a_reference_finds_orders_that_the_page_has_not_loaded(page: Page, tmp_path: Path) -> None:
     with running(tmp_path, "order-search") as system:
-        orders = [old_order(number, "Box #7 & é" if number < 2 else f"B-{number}") for number in range(OLD_ORDERS)]
-        for some in (orders[:1_000], orders[1_000:]):
-            puts = [{"op": "put", "key": f"delivery:{order['id']}", "value": order} for order in some]
-            assert request("POST", f"{system.kv}/kv/batch", {"ops": puts}).status == 200
+        orders = [old_order(number) for number in range(OLD_ORDERS)]
+        puts = [{"op": "put", "key": f"delivery:{order['id']}", "value": order} for order in orders]
+        for first in range(0, OLD_ORDERS, BATCH):
+            results = request("POST", f"{system.kv}/kv/batch", {"ops": puts[first : first + BATCH]}).json()["results"]
+            assert {result["status"] for result in results} == {200}
         page.goto(f"{system.lb}/dashboard")
         rows, note = page.get_by_test_id("order-row"), page.locator("#orders-search-note")
         expect(page.locator("#orders-partial")).to_be_visible()
-        page.locator("#orders-search").fill("Box #7 & é")
+        page.locator("#orders-search").fill(SOUGHT)
         expect(rows).to_have_count(2)
         expect(note).to_be_hidden()
         rows.first.get_by_role("button").click()
-        expect(page.get_by_test_id("detail")).to_contain_text("Box #7 & é")
+        expect(page.get_by_test_id("detail")).to_contain_text(SOUGHT)
 
         searches = re.compile(r"/deliveries\?reference=")
         page.route(searches, lambda route: route.fulfill(json={"items": [], "next": None, "complete": False}))
