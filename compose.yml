@@ -221,6 +221,8 @@ services:
       EVENTS_HEARTBEAT_SEC:
       EVENTS_VIEWERS_MAX:
       STATS_WINDOW_SEC:
+      ARRIVE_EPS_KM:
+      CHARGER_SLOTS:
       SPEED_BASE_KMH:
       TIME_SCALE:
       SLO_FILE: # a file in the container

@@ -83,6 +83,7 @@ const WORDS = {
   "detail": ["Details", "Dettagli"],
   "detail.close": ["Close", "Chiudi"],
   "detail.follow": ["Follow", "Segui"],
+  "detail.invalid": ["Invalid report", "Segnalazione non valida"],
   "detail.position": ["Position", "Posizione"],
   "detail.history": ["History", "Storia"],
   "detail.flown": ["Its orders", "I suoi ordini"],

@@ -53,6 +53,7 @@ export class Panel {
       return;
     }
     const facts = [[t("type"), typeName(drone.type)], [t("battery"), amount(drone.battery, " %")], [t("zone"), zone(drone.zone)], [t("detail.position"), point(drone.pos)]];
+    if (drone.telemetry_error) facts.push([t("detail.invalid"), drone.telemetry_error]);
     const flown = [...scene.orders.values()].filter((order) => order.drone_id === id).sort((a, b) => b.timestamp - a.timestamp);
     const links = flown.slice(0, FLOWN_MAX).map((order) => ({ order: order.id, text: shortId(order.id), status: order.status }));
     this.fill(id, drone.status, [{ facts }, { title: t("detail.flown") }, links.length ? { links } : { note: t("detail.noOrders") }]);

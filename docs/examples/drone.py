@@ -1,16 +1,18 @@
 #!/usr/bin/env python3
-"""Flies one drone for DroneDispatch: python3 drone.py [NAME] [KV_URL]. Needs nothing but Python."""
+"""Flies one drone for DroneDispatch: python3 drone.py [NAME] [URL]. Needs nothing but Python."""
 
+import http.client
 import json
 import math
 import os
 import sys
 import time
 import urllib.error
+import urllib.parse
 import urllib.request
 
 NAME = sys.argv[1] if len(sys.argv) > 1 else "my-drone"
-KV = sys.argv[2] if len(sys.argv) > 2 else "http://127.0.0.1:9000"
+URL = sys.argv[2].rstrip("/") if len(sys.argv) > 2 else "http://127.0.0.1:8080"
 HEADERS = {"X-API-Key": os.environ.get("API_KEY", "")}  # with SECURE=1: a key with the role drone:NAME
 REPORT_EVERY_SEC = 0.25
 
@@ -30,75 +32,68 @@ class Craft:
         at = {"lat": self.pos["lat"] + share * north, "lon": self.pos["lon"] + share * east}
         self.pos = place if share == 1.0 else at
         self.battery = max(0.0, self.battery - 2.0 * share * km)
+        return sec - share * km / self.KM_PER_SEC
+
+    def follow(self, waypoints, sec):
+        for waypoint in waypoints:
+            sec = self.fly_towards(waypoint, sec)
+            if self.pos != waypoint:
+                break
 
     def charge(self, sec):
         self.battery = min(100.0, self.battery + 10.0 * sec)
 
 
-def call(method, path, body=None):
-    """The answer of the KV; None for a key that is not there."""
+def call(path, body=None):
+    """The response to a GET, or to a POST if there is a body."""
     data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(KV + path, data, HEADERS, method=method)
+    with urllib.request.urlopen(urllib.request.Request(URL + path, data, HEADERS), timeout=5) as response:
+        return json.load(response)
+
+
+def chargers_of(city):
+    return [charger["pos"] for charger in city.get("chargers", [])] or [zone["charge"] for zone in city["zones"]]
+
+
+def starting_place():
     try:
-        with urllib.request.urlopen(request, timeout=5) as answer:
-            return json.load(answer)
+        return chargers_of(call("/zones"))[-1]
     except urllib.error.HTTPError as error:
-        if error.code == 404:
-            return None
-        raise
+        if error.code != 404:
+            raise
+    print(URL, "is no gateway; trying it as the KV, which gives no waypoints around no-fly zones", flush=True)
+    program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "drone_kv.py")
+    os.execv(sys.executable, [sys.executable, program, NAME, URL])
 
 
-def write(version, record):
-    """Replaces the drone's record if it still has this version. If not, the next round sees what has changed."""
-    call("POST", "/kv/cas", {"key": "drone:" + NAME, "version": version, "new": record})
-
-
-def is_at(pos, place):
-    return abs(pos["lat"] - place["lat"]) <= 0.0005 and abs(pos["lon"] - place["lon"]) <= 0.0005
-
-
-def goal(drone, chargers):
-    """Where the dispatcher wants the drone to be; None: where it is."""
-    if drone["status"] == "busy":
-        found = call("GET", "/kv/delivery:" + drone["current_delivery"])
-        order = found["value"] if found else {}
-        # The two records change one after the other: until both agree, the drone waits.
-        if order.get("drone_id") == NAME:
-            return {"to_origin": order["origin"], "to_destination": order["destination"]}.get(order["leg"])
-    if drone["status"] in ("charging", "retiring"):
-        here = drone["pos"]["lat"], drone["pos"]["lon"]
-        return drone.get("charge_at") or min(chargers, key=lambda at: math.dist(here, (at["lat"], at["lon"])))
-    return None
+def step(craft, confirmation):
+    """Reports, and acts on the response. Returns the response, and what the next report confirms."""
+    report = {"pos": craft.pos, "battery": craft.battery, "confirms": True, **confirmation}
+    response = call(f"/drones/{urllib.parse.quote(NAME, safe='')}/report", report)
+    goal = response["goal"]
+    if "confirm" in goal:  # a real drone loads or unloads here, and keeps reporting until that is done
+        return response, {goal["confirm"]: goal["delivery_id"]}
+    craft.follow(goal["waypoints"], REPORT_EVERY_SEC)
+    if response["may_charge"]:
+        craft.charge(REPORT_EVERY_SEC)
+    return response, {}
 
 
 def main():
-    zones = call("GET", "/kv/zones_config")["value"]
-    chargers = [zone["charge"] for zone in zones["zones"]]
-    craft, told = Craft(chargers[-1], 100.0), None
+    craft, confirmation, printed = None, {}, None
     while True:
         try:
-            found = call("GET", "/kv/drone:" + NAME)
-            # Without a record the drone is new, and joins the fleet with this one.
-            drone = found["value"] if found else {"id": NAME, "type": "light", "speed": 0.4, "status": "idle"}
-            place = goal(drone, chargers)
-            if place and place != craft.pos:
-                craft.fly_towards(place, REPORT_EVERY_SEC)
-            at_charge = any(is_at(craft.pos, charger) for charger in chargers)
-            if at_charge and drone["status"] != "busy":
-                craft.charge(REPORT_EVERY_SEC)
-            report = {
-                "pos": craft.pos,
-                "battery": craft.battery,
-                "at_charge": at_charge,
-                "seen_at": time.time(),
-                "freeze_until": time.time() + 10,  # for drone-sim; leave it out where none runs
-            }
-            write(found["version"] if found else None, {**drone, **report})
-            if (drone["status"], place) != told:
-                told = (drone["status"], place)
-                print(*told, flush=True)
-        except OSError as error:
-            print("the KV does not answer:", error, flush=True)
+            craft = craft or Craft(starting_place(), 100.0)
+            response, confirmation = step(craft, confirmation)
+            goal = response["goal"]
+            line = [response["status"], goal.get("pos"), goal["action"], *response.get("warnings", [])]
+        except urllib.error.HTTPError as error:
+            line = ["rejected:", error.code, error.read().decode(errors="replace")]
+        except (OSError, http.client.HTTPException) as error:
+            line = ["no response, so the drone stays where it is:", str(error)]
+        if line != printed:
+            printed = line
+            print(*line, flush=True)
         time.sleep(REPORT_EVERY_SEC)
 
 

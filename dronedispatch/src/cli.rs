@@ -106,8 +106,8 @@ pub struct UpArgs {
     #[arg(long, env = "ORDERS", default_value = "bursty", value_enum, value_name = "KIND")]
     pub orders: Orders,
 
-    /// Drones in the fleet
-    #[arg(long, env = "DRONE_POOL_MAX", default_value = "18", value_parser = drone_sim::pool, value_name = "N")]
+    /// Simulated drones; 0 runs no simulator, for a fleet of real drones
+    #[arg(long, env = "DRONE_POOL_MAX", default_value = "18", value_parser = simulated_drones, value_name = "N")]
     pub drones: u32,
 
     /// Gateways behind the load balancer
@@ -177,4 +177,10 @@ fn gateways(text: &str) -> Result<usize, String> {
         Ok(n @ 1..=MAX_GATEWAYS) => Ok(n),
         _ => Err(format!("a whole number from 1 to {MAX_GATEWAYS} is expected")),
     }
+}
+
+fn simulated_drones(text: &str) -> Result<u32, String> {
+    let most = drone_sim::DRONE_POOL_LIMIT;
+    let drones = text.trim().parse().ok().filter(|drones| *drones <= most);
+    drones.ok_or_else(|| format!("a whole number from 0 to {most} is expected"))
 }

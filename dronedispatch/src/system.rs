@@ -356,7 +356,13 @@ impl Services<'_> {
         listeners: ServiceListeners,
         mut board: Option<&mut Switchboard>,
     ) -> anyhow::Result<Vec<Layer>> {
-        let drones = || ("--drone-pool-max", OsString::from(args.drones.to_string()));
+        // Without simulated drones, the real ones must not be limited by their number.
+        let pool = if args.drones == 0 {
+            drone_sim::DRONE_POOL_LIMIT
+        } else {
+            args.drones
+        };
+        let drones = || ("--drone-pool-max", OsString::from(pool.to_string()));
         let gateway_urls = listeners
             .gateways
             .iter()
@@ -373,16 +379,18 @@ impl Services<'_> {
         workers.start_switched("dispatcher", listeners.dispatcher, switch_of, move |listener, stop| {
             dispatcher::run(config.clone(), listener, Arc::clone(&bus), stop)
         });
-        let names = ("drones".to_owned(), "drones");
-        let switch_of = switch(&mut board, names, &listeners.drone, chaos::SERVICE_ACTIONS, None)?;
-        let (flag, kv_url, bus) = self.connections(board.as_deref(), switch_of.as_ref()).await?;
-        // There is only one simulator here, so a SHARD in the environment must not restrict it.
-        let whole = ("--shard", OsString::from(drone_sim::Shard::WHOLE.to_string()));
-        let mut config: drone_sim::Config = settings("drone-sim", [(flag, kv_url), drones(), whole])?;
-        config.door = door(args, switch_of.as_ref());
-        workers.start_switched("drone", listeners.drone, switch_of, move |listener, stop| {
-            drone_sim::run(config.clone(), listener, Arc::clone(&bus), stop)
-        });
+        if args.drones > 0 {
+            let names = ("drones".to_owned(), "drones");
+            let switch_of = switch(&mut board, names, &listeners.drone, chaos::SERVICE_ACTIONS, None)?;
+            let (flag, kv_url, bus) = self.connections(board.as_deref(), switch_of.as_ref()).await?;
+            // There is only one simulator here, so a SHARD in the environment must not restrict it.
+            let whole = ("--shard", OsString::from(drone_sim::Shard::WHOLE.to_string()));
+            let mut config: drone_sim::Config = settings("drone-sim", [(flag, kv_url), drones(), whole])?;
+            config.door = door(args, switch_of.as_ref());
+            workers.start_switched("drone", listeners.drone, switch_of, move |listener, stop| {
+                drone_sim::run(config.clone(), listener, Arc::clone(&bus), stop)
+            });
+        }
 
         let mut gateways = Layer::new();
         for (number, listener) in (1..).zip(listeners.gateways) {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 use clap::builder::NonEmptyStringValueParser;
+use domain::chargers::{DEFAULT_CHARGER_SLOTS, MAX_CHARGER_SLOTS};
 use domain::keys;
 use domain::no_fly::NoFlyArgs;
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, MAX_GRID_SIDE, ZonesConfig, ZonesError};
@@ -99,6 +100,14 @@ pub struct Config {
     /// File with the objectives that GET /slo returns and the dashboard shows, as for `dronedispatch slo`
     #[arg(long, env = "SLO_FILE", value_name = "FILE")]
     pub slo_file: Option<PathBuf>,
+
+    /// A drone that reports has arrived within this distance of its goal, and may confirm there, km; as the dispatcher has it
+    #[arg(long, env = "ARRIVE_EPS_KM", default_value = "0.02", value_parser = positive, value_name = "KM")]
+    pub arrive_eps_km: f64,
+
+    /// Drones that charge at once at a charger without slots of its own, as the dispatcher has it; 0 is any number
+    #[arg(long, env = "CHARGER_SLOTS", default_value_t = DEFAULT_CHARGER_SLOTS, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_CHARGER_SLOTS)), value_name = "N")]
+    pub charger_slots: u32,
 
     /// lb's address, http://host:port, for its figures in GET /cluster; none are shown when it is empty
     #[arg(long, env = "LB_STATUS_URL", value_name = "URL")]

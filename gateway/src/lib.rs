@@ -15,6 +15,7 @@
 //! - `feed`: `GET /events`; `playback`: `GET /playback`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
 //! - `zones`: the city, and `/zones`
 //! - `order_index`: finds orders by their reference
+//! - `report`: the reports of real drones
 //! - `history`: archives and removes ended orders
 //! - `page`: the dashboard's files; `openapi`: the API's document, and the page `/docs`
 
@@ -40,6 +41,7 @@ mod order_index;
 mod page;
 mod playback;
 mod quorum;
+mod report;
 mod retry;
 mod routes;
 mod run;

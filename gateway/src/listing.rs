@@ -11,6 +11,7 @@ use domain::delivery::DeliveryStatus;
 use domain::drone::{Drone, number_of};
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, OPEN_PREFIX};
 use domain::order::REFERENCE_MAX_BYTES;
+use domain::telemetry::{ERROR_FIELD, screen};
 use domain::zones::ZonesConfig;
 use kv_api::RawValue;
 use kv_client::{Kv, KvError, OpResult, Versioned, op};
@@ -109,20 +110,33 @@ pub(crate) struct Drones {
 // Users' own drones write their records themselves, and may leave fields out.
 /// A drone's record as it is stored, and its zone.
 #[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "Drone", extend("required" = ["id", "status", "zone"]))]
+#[schemars(rename = "Drone", extend("required" = ["id", "zone"]))]
 pub(crate) struct ZonedDrone {
     #[serde(flatten)]
     #[schemars(with = "Drone")]
     record: Map<String, Value>,
     /// The zone that it is in; null outside the served area.
     zone: Option<String>,
+    /// What is wrong with the stored record, whose invalid values are left out. Such a drone counts as silent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        with = "String",
+        example = "battery: got null; expected a percentage, a number in [0, 100]"
+    )]
+    telemetry_error: Option<Value>,
 }
 
 impl ZonedDrone {
-    fn new(mut record: Map<String, Value>, zones: &ZonesConfig) -> Self {
+    fn new(found: Versioned<Map<String, Value>>, zones: &ZonesConfig) -> Self {
+        let mut record = screen(keys::drone_id(&found.key).unwrap_or_default(), found.value);
         record.remove("zone");
         let zone = zone_of(&record, zones);
-        Self { record, zone }
+        let telemetry_error = record.remove(ERROR_FIELD);
+        Self {
+            record,
+            zone,
+            telemetry_error,
+        }
     }
 
     /// A field of the record, if it is a string.
@@ -249,9 +263,12 @@ impl Listing {
     /// 404, 503.
     pub(crate) async fn drone(&self, id: &str) -> Result<ZonedDrone, ApiError> {
         let key = keys::drone(id);
-        let found = read(|| self.kv.get::<Map<String, Value>>(&key)).await?;
-        let found = found.ok_or_else(no_drone)?;
-        Ok(ZonedDrone::new(found.value, &self.zones.known()))
+        let found = read(|| self.kv.get::<Box<RawValue>>(&key)).await?;
+        let Versioned { value, version, key } = found.ok_or_else(no_drone)?;
+        // What is no object is shown as a record without fields.
+        let value = serde_json::from_str(value.get()).unwrap_or_default();
+        let found = Versioned { value, version, key };
+        Ok(ZonedDrone::new(found, &self.zones.known()))
     }
 }
 
@@ -357,10 +374,7 @@ pub(crate) async fn get_all(kv: &Kv, keys: Vec<String>) -> Result<Vec<(String, V
 
 async fn all_drones(kv: &Kv, zones: &ZonesConfig) -> Result<Arc<DroneList>, KvError> {
     let page = kv.scan_all::<Map<String, Value>>(DRONE_PREFIX, DRONES_MAX).await?;
-    let mut drones: Vec<_> = page
-        .into_good()
-        .map(|item| ZonedDrone::new(item.value, zones))
-        .collect();
+    let mut drones: Vec<_> = page.into_good().map(|item| ZonedDrone::new(item, zones)).collect();
     drones.sort_by_cached_key(|drone| {
         let id = drone.text("id").unwrap_or_default();
         (number_of(id).unwrap_or(u32::MAX), id.to_owned())

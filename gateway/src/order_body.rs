@@ -64,7 +64,7 @@ pub(crate) fn canonical(order: &NewOrder) -> String {
 }
 
 /// The body, and the JSON text that it was read from.
-fn read_json(body: &[u8]) -> Result<(Value, Cow<'_, [u8]>), ApiError> {
+pub(crate) fn read_json(body: &[u8]) -> Result<(Value, Cow<'_, [u8]>), ApiError> {
     match serde_json::from_slice(body) {
         Ok(value) => Ok((value, body.into())),
         Err(error) => quote_non_finite(body)

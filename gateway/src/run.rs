@@ -27,6 +27,7 @@ use crate::order_index::Upkeep;
 use crate::page::Pages;
 use crate::playback::{self, Recording};
 use crate::quorum::Quorum;
+use crate::report::{self, Reports};
 use crate::routes::{ORDER_MAX_BYTES, routes};
 use crate::slashes;
 use crate::stats::{self, Stats};
@@ -142,6 +143,13 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     }
 
     zones::start(&app.zones, &tasks);
+    let reports = Reports::new(
+        &config,
+        kv.clone(),
+        Arc::clone(&app.zones),
+        Arc::clone(&clock),
+        &metrics,
+    );
     let copier = start_history(&config, &app, archive, &metrics, &tasks);
     let requests = Topic::work(config.delivery_req_queue);
     let statuses = Topic::broadcast(config.delivery_status_queue);
@@ -222,6 +230,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
 
     let routes = routes(pages)
         .with_state(app)
+        .merge(report::routes().with_state(Arc::new(reports)))
         .merge(cluster::routes(cluster_view, cluster_clock))
         .merge(access.routes());
     let server = Server::new(tasks.clone(), metrics, ORDER_MAX_BYTES, access.guard());

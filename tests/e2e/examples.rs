@@ -46,6 +46,7 @@ fn example(interpreter: &[&str], name: &str, args: &[&str], kv: &KvCluster) -> C
         .arg(kv.front.url())
         // Proxies must not be used for this machine.
         .env("NO_PROXY", "127.0.0.1")
+        .env("PYTHONDONTWRITEBYTECODE", "1")
         .stdin(Stdio::null())
         .kill_on_drop(true);
     command
@@ -67,7 +68,7 @@ fn pages_show_the_examples_as_they_are() {
         ("kv-alone.md", "python", "examples/kv.py"),
         ("kv-alone.md", "go", "examples/kv.go"),
         ("your-own-drones.md", "python", "examples/drone.py"),
-        ("your-own-drones.md", "json", "examples/milan.json"),
+        ("drones-in-the-kv.md", "python", "examples/drone_kv.py"),
     ] {
         let (blocks, program) = (blocks(page, language), read(example));
         assert!(!blocks.is_empty(), "docs/{page} shows nothing of {example}");
@@ -97,7 +98,8 @@ async fn the_kv_is_used_from_python_and_go() {
     }
 }
 
-/// The whole system except drone-sim and lb, in a city of its own, with the example's drone.
+/// The whole system except drone-sim and lb, in a city of its own, with the example's drone. That is given the KV's address, so it
+/// uses the contract through the KV.
 struct OwnFleet {
     kv: KvCluster,
     gateway: Process,

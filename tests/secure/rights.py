@@ -24,6 +24,8 @@ TABLES = {
         (r"GET /(zones|deliveries/x|deliveries/x/route|drones/x)", f"customer drone {STAFF}"),
         (r"GET /(deliveries|events)", f"customer {STAFF}"),
         (r"POST /deliveries", "customer"),
+        (r"POST /drones/x/report", "drone"),
+        (r"DELETE /drones/x", "operator"),
         (r"DELETE /deliveries/x", "customer operator"),
         (r"GET /zones/status", STAFF),
         (r"(PUT|DELETE) /zones", ""),
@@ -133,6 +135,11 @@ def check_kv(checks, system):
     mixed = {"ops": [{"op": "put", "key": f"drone:{name}", "value": {}} for name in ("own-1", "drone-2")]}
     got = [system.call("kvfront", "POST /kv/batch", drone, mixed).status, system.call("kvfront", "GET /kv/drone:own-1", drone).status]
     checks.check("a batch with one foreign key does nothing", got == [403, 404], got)
+    report = {"pos": {"lat": 41.9, "lon": 12.5}, "battery": 80}
+    senders = [(drone, "own-1"), (drone, "own-10"), (system.key("kv:drone:own-"), "own-1"), (system.key("kv:drone:other-"), "own-1")]
+    got = [system.call("lb", f"POST /drones/{name}/report", key, report).status for key, name in senders]
+    got.append(system.call("lb", "DELETE /drones/own-1", system.admin).status)
+    checks.check("only a key that may write a drone's record reports for it", got == [200, 403, 200, 403, 204], got)
     for order, flown_by in (("mine", "own-1"), ("other", "own-10")):
         system.call("kvfront", f"PUT /kv/delivery:{order}", system.admin, {"value": {"drone_id": flown_by}})
     reads = ["kv/zones_config", "kv/delivery:mine", "kv/delivery:other", "kv/drone:drone-2", "kv?prefix=drone:own-1", "watch?prefix=drone:own-1"]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX};
+use domain::telemetry::screen;
 use kv_api::RawValue;
 use kv_client::{Change, Kv, KvError, Version, WatchEvent};
 use serde_json::{Map, Value};
@@ -92,7 +93,8 @@ pub(crate) async fn follow_drones(kv: Kv, zones: Arc<Zones>, feed: Arc<Feed>, be
         |_| {},
         |change| {
             let zones = zones.known();
-            feed.change_drone(&change, |record| with_zone(record, &zones));
+            let id = keys::drone_id(&change.key).unwrap_or_default();
+            feed.change_drone(&change, |record| with_zone(screen(id, record), &zones));
         },
         &beat,
         &shutdown,
@@ -198,7 +200,8 @@ async fn load_drones(kv: &Kv, zones: &Zones, feed: &Feed) -> Result<(), KvError>
     let zones = zones.known();
     let drones = page.into_good().filter_map(|item| {
         let id = keys::drone_id(&item.key)?.to_owned();
-        Some((id, item.version, with_zone(item.value, &zones)))
+        let record = with_zone(screen(&id, item.value), &zones);
+        Some((id, item.version, record))
     });
     feed.reload(|mirror| mirror.load_drones(drones));
     Ok(())

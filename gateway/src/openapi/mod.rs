@@ -51,6 +51,7 @@ mod tests {
         let config: Config = settings::try_parse_from(["gateway"]).unwrap();
         let tables = [
             routes::routes(Pages::new(None, "", false).unwrap()).table(),
+            crate::report::routes().table(),
             cluster::routes(ClusterView::new(&config, &Default::default()), system_clock()).table(),
             Access::default().routes().table(),
         ];

@@ -15,4 +15,5 @@ mod orders;
 mod playback;
 mod reads;
 mod references;
+mod reports;
 mod world;

@@ -1,0 +1,226 @@
+//! Stores a report, and responds with the drone's goal.
+
+use std::sync::Arc;
+
+use domain::chargers;
+use domain::delivery::Delivery;
+use domain::drone::{Drone, DroneStatus};
+use domain::keys;
+use domain::parcel::Confirmation;
+use domain::zones::ZonesConfig;
+use kv_api::RawValue;
+use kv_client::{Kv, KvError};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Map, Value};
+use service::http::{ApiError, Warnings};
+use service::metrics::Metrics;
+use service::metrics::prometheus_client::metrics::counter::Counter;
+
+use super::body::{Report, invalid};
+use super::confirmation::{Accepted, Rejection, judge};
+use super::fleet::Fleet;
+use super::goal::Goal;
+use super::record::{check_id, merge};
+use crate::clock::Clock;
+use crate::config::Config;
+use crate::error::api_error;
+use crate::retry::Budget;
+use crate::zones::Zones;
+
+/// What became of a confirmation.
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum ConfirmationOutcome {
+    /// It counts, or did so before.
+    Accepted,
+    /// It does not count, and `warnings` says why. Position and battery are stored.
+    Rejected,
+}
+
+/// What a drone is to do now.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct ReportResponse {
+    /// The status in its record.
+    status: DroneStatus,
+    goal: Goal,
+    /// Whether it stands at a charger and may use it.
+    may_charge: bool,
+    /// Present if the report had `loaded` or `unloaded`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "ConfirmationOutcome")]
+    confirmation: Option<ConfirmationOutcome>,
+}
+
+/// Accepts the reports of drones.
+pub(crate) struct Reports {
+    pub(super) kv: Kv,
+    zones: Arc<Zones>,
+    clock: Clock,
+    fleet: Fleet,
+    arrive_eps_km: f64,
+    charger_slots: u32,
+    accepted: Counter,
+    rejected: Counter,
+}
+
+/// A report that is in the KV.
+struct Stored {
+    drone: Drone,
+    order: Option<Delivery>,
+    verdict: Option<Result<Accepted, Rejection>>,
+}
+
+/// Why an attempt to store a report failed.
+enum Failure {
+    /// A retry may succeed. A lost race is among these.
+    Kv(KvError),
+    Final(ApiError),
+}
+
+impl From<KvError> for Failure {
+    fn from(error: KvError) -> Self {
+        Self::Kv(error)
+    }
+}
+
+impl From<ApiError> for Failure {
+    fn from(error: ApiError) -> Self {
+        Self::Final(error)
+    }
+}
+
+impl Reports {
+    pub(crate) fn new(config: &Config, kv: Kv, zones: Arc<Zones>, clock: Clock, metrics: &Metrics) -> Self {
+        let counter = |name, help| metrics.register(name, help, Counter::default());
+        Self {
+            fleet: Fleet::new(kv.clone()),
+            kv,
+            zones,
+            clock,
+            arrive_eps_km: config.arrive_eps_km,
+            charger_slots: config.charger_slots,
+            accepted: counter("reports_accepted", "Reports of drones that were stored"),
+            rejected: counter(
+                "reports_rejected",
+                "Reports of drones that were invalid, or found the fleet full",
+            ),
+        }
+    }
+
+    /// Counts a report that ended with this error, or with none.
+    pub(super) fn count(&self, error: Option<&ApiError>) {
+        match error {
+            None => self.accepted.inc(),
+            Some(error) => self.rejected.inc_by(u64::from(error.status.is_client_error())),
+        };
+    }
+
+    /// # Errors
+    /// 409 and 422, which store nothing; 503.
+    pub(super) async fn accept(
+        &self,
+        id: &str,
+        report: &Report,
+        warnings: &Warnings,
+    ) -> Result<ReportResponse, ApiError> {
+        self.zones.wait_until_read().await?;
+        let zones = self.zones.in_force((self.clock)());
+        report.check_exchanged(&zones.bounds)?;
+        let attempt = || async {
+            match self.store(id, report, &zones).await {
+                Ok(stored) => Ok(Ok(stored)),
+                Err(Failure::Final(error)) => Ok(Err(error)),
+                Err(Failure::Kv(error)) => Err(error),
+            }
+        };
+        let stored = Budget::start().run(attempt).await;
+        let Stored { drone, order, verdict } = stored.map_err(|failure| api_error(&failure.error))??;
+        if drone.status == DroneStatus::Idle && !drone.at_charge && !zones.bounds.contains(drone.pos) {
+            warnings.add("pos is outside the served area; the drone gets only orders that its battery reaches");
+        }
+        let confirmation = verdict.zip(report.confirmation());
+        let confirmation = confirmation.map(|(verdict, sent)| outcome(verdict, &sent, warnings));
+        let (status, may_charge) = (drone.status, self.may_charge(&drone, &zones));
+        let arrive_eps_km = self.arrive_eps_km;
+        // The first route among many zones takes too long for a thread that serves other requests.
+        let goal = tokio::task::spawn_blocking(move || Goal::of(&drone, order.as_ref(), &zones, arrive_eps_km)).await;
+        Ok(ReportResponse {
+            status,
+            goal: goal.map_err(|error| ApiError::internal(format!("the route was not computed: {error}")))?,
+            may_charge,
+            confirmation,
+        })
+    }
+
+    async fn store(&self, id: &str, report: &Report, zones: &ZonesConfig) -> Result<Stored, Failure> {
+        let key = keys::drone(id);
+        let found = self.kv.get::<Box<RawValue>>(&key).await?;
+        if found.is_none() {
+            check_id(id).map_err(invalid)?;
+            self.fleet.check_room().await?;
+        }
+        let fields = found
+            .as_ref()
+            .and_then(|found| serde_json::from_str(found.value.get()).ok());
+        let fields: Map<String, Value> = fields.unwrap_or_default();
+        let now = (self.clock)();
+        let drone = merge(id, &fields, report, zones, now)
+            .map_err(|error| ApiError::internal(format!("the record of drone {id:?} cannot be repaired: {error}")))?;
+        let mut drone = drone.placed(self.fleet.place(&drone, zones, self.charger_slots, now).await?);
+        let order = self.order(drone.current_delivery.as_deref()).await?;
+        let verdict = match report.confirmation() {
+            Some(confirmation) => Some(self.confirm(&mut drone, confirmation).await?),
+            None => None,
+        };
+        let version = found.as_ref().map(|found| &found.version);
+        if !self.kv.cas_version(&key, version, &drone, None).await?.is_done() {
+            let detail = format!("drone {id:?} keeps changing while its report is being stored");
+            return Err(KvError::Unavailable { detail }.into());
+        }
+        if found.is_none() {
+            tracing::info!(drone = id, class = drone.kind.name(), "a drone has registered");
+        }
+        Ok(Stored { drone, order, verdict })
+    }
+
+    /// Judges the confirmation, and puts a new one into the record.
+    async fn confirm(
+        &self,
+        drone: &mut Drone,
+        confirmation: Confirmation,
+    ) -> Result<Result<Accepted, Rejection>, KvError> {
+        let named = self.order(Some(&confirmation.delivery_id)).await?;
+        let verdict = judge(&confirmation, drone, named.as_ref(), self.arrive_eps_km);
+        // Even a rejected confirmation shows that the drone does not want to be judged by its position.
+        drone.confirms = true;
+        if verdict == Ok(Accepted::New) {
+            drone.confirmed = Some(confirmation);
+        }
+        Ok(verdict)
+    }
+
+    /// The delivery `id`; `None` also if no key can have that id, or if its record is invalid.
+    async fn order(&self, id: Option<&str>) -> Result<Option<Delivery>, KvError> {
+        let Some(id) = id else { return Ok(None) };
+        match self.kv.get::<Delivery>(&keys::delivery(id)).await {
+            Err(KvError::Invalid { .. } | KvError::Decode { .. }) => Ok(None),
+            found => Ok(found?.map(|found| found.value)),
+        }
+    }
+
+    /// Where slots are limited, only drones that were sent to charge get one.
+    fn may_charge(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
+        let has_slot = || drone.charge_queue == Some(0) || chargers::slots_of(drone, zones, self.charger_slots) == 0;
+        drone.at_charge && drone.status != DroneStatus::Busy && has_slot()
+    }
+}
+
+fn outcome(verdict: Result<Accepted, Rejection>, sent: &Confirmation, warnings: &Warnings) -> ConfirmationOutcome {
+    let Err(rejection) = verdict else {
+        return ConfirmationOutcome::Accepted;
+    };
+    let (field, id) = (sent.state.name(), &sent.delivery_id);
+    warnings.add(format!("{field} is rejected: got {id:?}, but {rejection}"));
+    ConfirmationOutcome::Rejected
+}

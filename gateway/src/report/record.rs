@@ -1,0 +1,55 @@
+//! The record of a drone after a report.
+
+use domain::drone::{Drone, DroneType};
+use domain::telemetry::{self, TelemetryError};
+use domain::zones::ZonesConfig;
+use serde_json::{Map, Value};
+
+use super::body::Report;
+
+/// Longest id of a new drone, in characters.
+const ID_MAX_CHARS: usize = 64;
+
+/// Checks the id of a new drone. It appears in URLs, logs and terminals.
+pub(super) fn check_id(id: &str) -> Result<(), TelemetryError> {
+    let is_allowed = |letter: char| letter.is_alphanumeric() || "-_.:".contains(letter);
+    if id.starts_with(char::is_alphanumeric) && id.chars().all(is_allowed) && id.chars().count() <= ID_MAX_CHARS {
+        return Ok(());
+    }
+    let expected = format!("at most {ID_MAX_CHARS} letters, digits and `-_.:`, beginning with a letter or a digit");
+    Err(TelemetryError::new("id", Some(&id.into()), expected))
+}
+
+/// The `stored` record with the values of `report`. A new drone has no stored fields, and an invalid record keeps its valid ones.
+pub(super) fn merge(
+    id: &str,
+    stored: &Map<String, Value>,
+    report: &Report,
+    zones: &ZonesConfig,
+    now: f64,
+) -> Result<Drone, serde_json::Error> {
+    let before = Drone::from_fields(id, stored).or_else(|_| repair(stored, zones))?;
+    let mut charge_points = before.charge_at.into_iter().chain(zones.charge_points());
+    let new_kind = report.kind.filter(|kind| *kind != before.kind);
+    Ok(Drone {
+        id: id.to_owned(),
+        kind: new_kind.unwrap_or(before.kind),
+        speed: new_kind.map_or(before.speed, DroneType::fraction),
+        pos: report.pos,
+        battery: report.battery,
+        at_charge: charge_points.any(|charge| report.pos.is_at_charge(charge)),
+        seen_at: Some(now),
+        self_reporting: true,
+        confirms: report.confirms.unwrap_or(before.confirms),
+        ..before
+    })
+}
+
+/// An idle, light drone with the valid fields of `stored`. The caller replaces its id and telemetry.
+fn repair(stored: &Map<String, Value>, zones: &ZonesConfig) -> Result<Drone, serde_json::Error> {
+    let mut record = serde_json::to_value(Drone::new(1, zones))?;
+    for (name, value) in telemetry::valid_fields(stored) {
+        record[name] = value;
+    }
+    serde_json::from_value(record)
+}

@@ -1,0 +1,43 @@
+//! Deletes a drone's record, valid or not, unless it flies an order.
+
+use domain::keys;
+use kv_api::RawValue;
+use kv_client::{Kv, KvError};
+use serde_json::Value;
+use service::http::ApiError;
+
+use crate::error::api_error;
+use crate::listing::no_drone;
+use crate::retry::Budget;
+
+/// # Errors
+/// 404, 409 while it has an order, 503.
+pub(super) async fn remove(kv: &Kv, id: &str) -> Result<(), ApiError> {
+    let outcome = Budget::start().run(|| attempt(kv, id)).await;
+    outcome.map_err(|failure| api_error(&failure.error))??;
+    tracing::info!(drone = id, "a drone was deleted");
+    Ok(())
+}
+
+/// The inner error is final; after the outer one a retry may succeed.
+async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
+    let key = keys::drone(id);
+    let Some(found) = kv.get::<Box<RawValue>>(&key).await? else {
+        return Ok(Err(no_drone()));
+    };
+    let record: Value = serde_json::from_str(found.value.get()).unwrap_or_default();
+    if let Some(order) = record["current_delivery"].as_str()
+        && kv_api::check_key(&keys::open(order)).is_ok()
+        && kv.get::<Box<RawValue>>(&keys::open(order)).await?.is_some()
+    {
+        let detail = format!("drone {id:?} flies delivery {order:?}; cancel or end that first");
+        return Ok(Err(ApiError::conflict(detail)));
+    }
+    // With the version, an order that is assigned at this moment keeps its drone.
+    if kv.delete_version(&key, &found.version).await? {
+        return Ok(Ok(()));
+    }
+    Err(KvError::Unavailable {
+        detail: format!("drone {id:?} keeps changing while it is being deleted"),
+    })
+}

@@ -1,0 +1,86 @@
+"""docs/examples/mavlink_bridge.py, between a scripted vehicle and the real system."""
+
+from collections.abc import Callable, Iterator
+
+import pytest
+from conftest import Example
+from one_process import wait_for
+from scripted_vehicle import USE_POSITION, ScriptedVehicle, mavlink
+from small_system import WAIT_SEC, System
+
+SOUTH, NORTH, WEST, EAST = 41.8995, 41.9005, 12.501, 12.502
+SETTINGS = {"NO_FLY_ZONES": f"{SOUTH},{WEST} {SOUTH},{EAST} {NORTH},{EAST} {NORTH},{WEST}", "CHAOS": "1"}
+ORDER = {"origin": {"lat": 41.9, "lon": 12.5}, "destination": {"lat": 41.9, "lon": 12.503}, "weight": 1}
+
+
+@pytest.fixture
+def vehicle() -> Iterator[ScriptedVehicle]:
+    scripted = ScriptedVehicle(41.9, 12.499)
+    yield scripted
+    scripted.close()
+
+
+@pytest.fixture
+def bridge(system: System, vehicle: ScriptedVehicle, start: Callable[..., Example]) -> Example:
+    flags = "--altitude-m", "40", "--url", system.lb, "--timeout-sec", "1"
+    return start("mavlink_bridge.py", "copter", f"udpout:127.0.0.1:{vehicle.port}", *flags)
+
+
+def test_it_delivers_around_a_zone_when_the_crew_confirms(
+    system: System, vehicle: ScriptedVehicle, bridge: Example
+) -> None:
+    path = f"/deliveries/{system.call('POST', '/deliveries', ORDER)['id']}"
+    for step, leg in (("loaded", "to_origin"), ("unloaded", "to_destination")):
+        bridge.wait_for_line(f"press Enter once the parcel is {step}")
+        assert system.call("GET", path)["leg"] == leg
+        bridge.press_enter()
+    assert wait_for(lambda: system.call("GET", path)["status"] == "delivered", WAIT_SEC)
+
+    beside = [lat for lat, lon in vehicle.track if WEST <= lon <= EAST]
+    assert beside
+    assert not [lat for lat in beside if SOUTH <= lat <= NORTH]
+    targets = {(sent.coordinate_frame, sent.alt) for sent in vehicle.commands if sent.type_mask == USE_POSITION}
+    assert targets == {(mavlink.MAV_FRAME_GLOBAL_RELATIVE_ALT_INT, 40)}
+    assert system.call("GET", "/drones/copter")["battery"] == vehicle.battery
+
+
+def test_it_stops_the_vehicle_and_stays_silent_while_something_is_unknown(
+    system: System, vehicle: ScriptedVehicle, bridge: Example
+) -> None:
+    def wait_for_stops(count: int) -> None:
+        before = len(vehicle.commands)
+        assert wait_for(lambda: len(vehicle.commands) >= before + count and not vehicle.target, WAIT_SEC, 0.02)
+
+    def wait_for_flight() -> None:
+        vehicle.target = None
+        assert wait_for(lambda: vehicle.target, WAIT_SEC, 0.02), bridge.log.read_text()
+
+    vehicle.moves, vehicle.mode = False, "LOITER"
+    system.call("POST", "/deliveries", ORDER)
+    bridge.wait_for_line("pick_up")
+    bridge.wait_for_line("not steering")
+    assert not [sent for sent in vehicle.commands if sent.type_mask == USE_POSITION]
+    vehicle.mode = "GUIDED"
+    wait_for_flight()
+
+    for attribute, bad, line in (
+        ("battery", -1, "the battery level is unknown"),
+        ("fix_type", mavlink.GPS_FIX_TYPE_NO_FIX, "no GPS fix"),
+        ("pos", (0, 0), "no GPS fix"),
+        ("is_heard", False, "no link to the vehicle"),
+    ):
+        good = getattr(vehicle, attribute)
+        setattr(vehicle, attribute, bad)
+        bridge.wait_for_line(line)
+        last = system.call("GET", "/drones/copter")
+        if vehicle.is_heard:
+            wait_for_stops(2)
+        assert system.call("GET", "/drones/copter") == last
+        setattr(vehicle, attribute, good)
+        bridge.wait_for_line("pick_up")
+        wait_for_flight()
+
+    system.call("POST", "/chaos/gateway_1/stop")
+    wait_for_stops(1)
+    system.call("POST", "/chaos/gateway_1/start")
+    wait_for_flight()
