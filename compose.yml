@@ -226,6 +226,8 @@ services:
       SPEED_BASE_KMH:
       TIME_SCALE:
       SLO_FILE: # a file in the container
+      BATTERY_PER_KM:
+      SAFETY_MARGIN_PCT:
       TILE_URL:
       TILE_ATTRIBUTION:
       ARCHIVE_URL:

@@ -5,6 +5,7 @@ import { onAddress } from "/dashboard/address.js";
 import { currentCity, noteCityMarker } from "/dashboard/city-feed.js";
 import { byId, setAttribute, setText } from "/dashboard/dom.js";
 import { Filters } from "/dashboard/filters.js";
+import { FleetSwitch } from "/dashboard/fleet-switch.js";
 import { age, count } from "/dashboard/format.js";
 import { History } from "/dashboard/history.js";
 import { onLanguage, t, translate } from "/dashboard/i18n.js";
@@ -47,6 +48,7 @@ const filters = new Filters(byId("filters"), map, show);
 const ordersTable = new Table(ORDERS, (order) => toggle({ order }), show);
 const orderSearch = new OrderSearch(() => show("orders"));
 const fleetTable = new Table(FLEET, (drone) => toggle({ drone }), show);
+const fleetSwitch = new FleetSwitch(byId("fleet-switch"));
 const form = new OrderForm(byId("order-form"), map, (order) => select({ order: order.id }));
 
 function select(what) {
@@ -77,6 +79,7 @@ function show(only = null) {
   selection.show();
   if (only !== "fleet") showOrders(scene);
   if (only !== "orders") showFleet(scene);
+  fleetSwitch.show(scene.isLive);
   showCounters(scene);
   showMapState(scene);
 }
@@ -140,6 +143,7 @@ function onStats(stats) {
 /// After a reconnect, a snapshot replaces everything. Other events continue where the stream broke off.
 function onEvent(kind, data) {
   noteAnswer();
+  fleetSwitch.note(kind === "cluster" ? data : data.cluster);
   if (kind === "cluster") {
     noteCityMarker(data.city);
     trouble.note(data);

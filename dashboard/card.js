@@ -49,6 +49,7 @@ export function orderFacts(order, now) {
     order.delivery_eta && [t("detail.arrives"), expected(order.delivery_eta, now)],
     order.waits_for && [t("detail.waits"), waitsFor(order.waits_for)],
     order.reason && [t("detail.reason"), reason(order.reason)],
+    order.operator_note && [t("detail.note"), String(order.operator_note)],
     order.reference && [t("detail.reference"), String(order.reference)],
     ...termFacts(order),
     [t("weight"), `${number(order.weight)} kg`],

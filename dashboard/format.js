@@ -9,6 +9,10 @@ addWords({
   "reason.no_fly_zone": ["in a no-fly zone", "in una zona con divieto di volo"],
   "reason.out_of_range": ["too far for any drone", "troppo lontano per ogni drone"],
   "reason.drone_lost": ["its drone was lost", "il suo drone è andato perso"],
+  "reason.ended_by_operator": ["ended by an operator", "concluso da un operatore"],
+  "reason.drone_recalled": ["its drone was called back", "il suo drone è stato richiamato"],
+  "detail.note": ["Operator’s note", "Nota dell’operatore"],
+  "waits.stopped": ["the fleet is out of service", "la flotta è fuori servizio"],
   "waits.free": ["no {type} drone free; next in {sec} s", "nessun drone {type} libero; il prossimo tra {sec} s"],
   "waits.service": ["no {type} drone in service", "nessun drone {type} in servizio"],
   "waits.near": ["no {type} drone near; one that is {km} km away may come {sec} s after the order", "nessun drone {type} vicino; uno a {km} km può partire {sec} s dopo l’ordine"],
@@ -20,6 +24,7 @@ addWords({
 
 /** The sentences of `waits_for`, as dispatcher/src/outlook.rs writes them. */
 const WAITS = {
+  "waits.stopped": /^the fleet is out of service$/,
   "waits.free": /^no (?<type>\w+) drone free; next in (?<sec>\d+) s$/,
   "waits.service": /^no (?<type>\w+) drone in service$/,
   "waits.near": /^no (?<type>\w+) drone near; one that is (?<km>\d+) km away may come (?<sec>[\d.]+) s/,

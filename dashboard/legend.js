@@ -47,6 +47,7 @@ const SIGNS = {
   "legend.drones": [
     ...Object.entries(TYPE_SHAPES).map(([type, shape]) => [`type.${type}`, "muted", solid(shape)]),
     ...DRONE_STATUSES.map((status) => [`status.${status}`, status, solid(circle(5))]),
+    ["withheld.out", "failed", drawn(`${circle(7)}M3 3l10 10`)],
     ["legend.battery", "idle", drawn("M8 1a7 7 0 1 1-7 7")],
     ["legend.low", "failed", drawn("M8 1a7 7 0 0 1 7 7")],
     ["legend.heading", "busy", drawn("M-6 8h16", 1), solid("M14 3l7 5-7 5Z")],

@@ -3,6 +3,7 @@
 import { minutes } from "/dashboard/format.js";
 import { SPRITE_PX } from "/dashboard/sprites.js";
 import { TRAIL } from "/dashboard/tracks.js";
+import { drawOutOfService } from "/dashboard/withheld.js";
 
 const LABELS_MAX = 40;
 const ETAS_MAX = 24;
@@ -21,6 +22,7 @@ export function drawFew(context, map, visible) {
   for (const { drone, x, y } of visible) context.drawImage(map.sprites.of(drone.type, drone.status, drone.battery), x - half, y - half, SPRITE_PX, SPRITE_PX);
   const chosen = visible.find(({ drone }) => drone.id === map.selected.drone);
   if (chosen) drawSelected(context, map, chosen);
+  drawOutOfService(context, map, visible, half - 3);
   drawLabels(context, map, visible);
 }
 

@@ -18,6 +18,7 @@ import { Swarm } from "/dashboard/swarm.js";
 import { Tiles } from "/dashboard/tiles.js";
 import { TRAIL } from "/dashboard/tracks.js";
 import { Ways } from "/dashboard/ways.js";
+import { drawOutOfService, isOutByItself } from "/dashboard/withheld.js";
 
 const TONES = [
   "idle", "busy", "charging", "retiring", "inactive", "lost", "pending", "assigned", "in_flight", "failed", "text", "muted", "accent",
@@ -243,6 +244,7 @@ export class LiveMap {
     this.offsets = new Float32Array(capacity * 2);
     this.slots = new Int32Array(capacity); // the shown drones, in drawing order
     this.codes = new Uint8Array(capacity);
+    this.isOut = new Uint8Array(capacity); // among many drones only single ones are marked; the banner shows a stopped fleet
     /** @type {string[]} */
     this.ids = [];
     this.listCount = 0;
@@ -263,6 +265,7 @@ export class LiveMap {
         if (!drone || (drone.status === "busy") !== flies || (!this.shows(drone) && id !== this.selected.drone)) continue;
         this.slots[count] = slot;
         this.codes[count] = smallCode(drone.type, drone.status);
+        this.isOut[count] = isOutByItself(drone);
         this.ids[count] = id;
         count += 1;
       }
@@ -332,6 +335,7 @@ export class LiveMap {
     const { tracks } = this.scene;
     const hasTrails = count <= TRAILS_MAX;
     let chosen = -1;
+    const out = [];
     for (let index = 0, at = 0; index < count; index += 1, at += STRIDE) {
       const place = this.seen[index];
       const slot = this.slots[place];
@@ -345,13 +349,15 @@ export class LiveMap {
         data[at + 3] = camera.y(tracks.trailLat[end]);
       }
       if (this.ids[place] === this.selected.drone) chosen = index;
+      if (this.isOut[place]) out.push(this.entry(index));
     }
     this.swarm.draw({ data, count, hasTrails });
-    if (chosen < 0 && !this.hasDetail) return;
+    if (chosen < 0 && !out.length && !this.hasDetail) return;
     const context = this.begin("drones");
     const entry = chosen < 0 ? null : this.entry(chosen);
-    this.hasDetail = Boolean(entry?.drone);
+    this.hasDetail = Boolean(entry?.drone) || out.length > 0;
     if (entry?.drone) drawSelected(context, this, entry);
+    drawOutOfService(context, this, out, LEVELS[this.level].wide / 2);
   }
 
   prepareSwarm() {

@@ -1,9 +1,11 @@
-// What one can do with the selected order: copy its id, open its customer's page, see its key in the KV, cancel it.
+// What one can do with the selected order: copy its id, open its customer's page, see its key in the KV, cancel or end it.
 
 import { button, el, setText } from "/dashboard/dom.js";
+import { endOrder } from "/dashboard/end-order.js";
 import { addWords, t } from "/dashboard/i18n.js";
 import { notice } from "/dashboard/notice.js";
 import { causeOf, orderPath, request } from "/dashboard/request.js";
+import { mayOperate } from "/dashboard/session.js";
 import { OPEN } from "/dashboard/store.js";
 
 addWords({
@@ -30,8 +32,9 @@ export class OrderActions {
     this.no = button({ class: "small", "data-i18n": "cancel.no" }, () => this.ask(false).focus());
     // "Keep it" takes the place of the first button, so that a double click cancels nothing.
     this.cancelling = el("div", { class: "actions" }, this.begin, this.no, this.yes);
+    this.end = button({ class: "small danger", "data-i18n": "end.button" }, () => endOrder(this.id));
     const copy = button({ class: "small", "data-i18n": "order.copy" }, () => this.copy());
-    this.root = el("div", { class: "actions order-actions" }, this.code, copy, this.track, this.journey, this.cancelling);
+    this.root = el("div", { class: "actions order-actions" }, this.code, copy, this.track, this.journey, this.cancelling, this.end);
   }
 
   /** @param {import("/dashboard/store.js").Order|null} order @param {boolean} isLive the past cannot be changed */
@@ -39,6 +42,7 @@ export class OrderActions {
     this.root.hidden = !order;
     if (!order) return;
     this.cancelling.hidden = !isLive || !OPEN.has(order.status) || order.leg === "to_destination";
+    this.end.hidden = !isLive || !mayOperate() || order.leg !== "to_destination";
     if (order.id === this.id) return;
     this.id = order.id;
     setText(this.code, order.id);

@@ -3,10 +3,12 @@
 import { CardBody, orderFacts, orderSteps } from "/dashboard/card.js";
 import { chargerCard, noFlyCard } from "/dashboard/city-cards.js";
 import { button, el, setAttribute, setBadge, setText } from "/dashboard/dom.js";
+import { DroneActions } from "/dashboard/drone-actions.js";
 import { amount, point, shortId, zone } from "/dashboard/format.js";
 import { t, typeName } from "/dashboard/i18n.js";
 import { OrderActions } from "/dashboard/order-actions.js";
 import { warningOf } from "/dashboard/order-terms.js";
+import { withheldFacts } from "/dashboard/withheld.js";
 
 const FLOWN_MAX = 12;
 
@@ -18,10 +20,11 @@ export class Panel {
     this.badge = el("span", { class: "badge" });
     this.follow = button({ class: "small", "data-i18n": "detail.follow" }, () => map.follow(!map.follows));
     this.actions = new OrderActions();
+    this.droneActions = new DroneActions(map);
     this.body = new CardBody(el("div"), select);
     root.append(
       el("div", { class: "detail-head" }, this.title, this.badge, this.follow, button({ class: "small icon", "data-i18n-label": "detail.close" }, () => select({}), "×")),
-      el("div", { class: "detail-body", tabindex: 0, role: "region", "data-i18n-label": "detail" }, this.actions.root, this.body.root));
+      el("div", { class: "detail-body", tabindex: 0, role: "region", "data-i18n-label": "detail" }, this.actions.root, this.droneActions.root, this.body.root));
   }
 
   /** Shows what is selected on the map, at the map's time. */
@@ -33,6 +36,7 @@ export class Panel {
     this.follow.hidden = !selected.drone;
     const order = selected.first === "order" ? scene.order(selected.order) : null;
     this.actions.show(order, scene.isLive);
+    this.droneActions.show(selected.first === "drone" ? scene.drones.get(selected.drone) : null, scene.isLive);
     if (selected.first === "charge") this.fill(...chargerCard(this.map, selected.charge));
     else if (selected.first === "nofly") this.fill(...noFlyCard(this.map, selected.nofly));
     else if (selected.first === "drone") this.showDrone(selected.drone, scene);
@@ -54,6 +58,7 @@ export class Panel {
     }
     const facts = [[t("type"), typeName(drone.type)], [t("battery"), amount(drone.battery, " %")], [t("zone"), zone(drone.zone)], [t("detail.position"), point(drone.pos)]];
     if (drone.telemetry_error) facts.push([t("detail.invalid"), drone.telemetry_error]);
+    facts.unshift(...withheldFacts(drone));
     const flown = [...scene.orders.values()].filter((order) => order.drone_id === id).sort((a, b) => b.timestamp - a.timestamp);
     const links = flown.slice(0, FLOWN_MAX).map((order) => ({ order: order.id, text: shortId(order.id), status: order.status }));
     this.fill(id, drone.status, [{ facts }, { title: t("detail.flown") }, links.length ? { links } : { note: t("detail.noOrders") }]);

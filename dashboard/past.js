@@ -16,6 +16,7 @@ function orderAt(order, at) {
   // Expectations are not recorded.
   const then = { ...order, status, leg, drone_id, history, pickup_eta: undefined, delivery_eta: undefined, waits_for: undefined };
   if (status !== "failed") then.reason = undefined;
+  if (OPEN.has(status)) then.operator_note = undefined;
   for (const time of STEP_TIMES) if (then[time] > at) then[time] = undefined;
   return then;
 }

@@ -25,6 +25,11 @@ const LINK = "#login=";
 const isClosed = document.querySelector("meta[name=login]") !== null;
 const ROLES = [...(document.body.classList.contains("tracking") ? ["customer"] : []), "viewer", "operator", "admin"];
 
+let roles = ["admin"]; // an open installation allows everything
+
+/** Whether the user may change the fleet and other people's orders. */
+export const mayOperate = () => roles.includes("operator") || roles.includes("admin");
+
 /** The status, which is missing when nothing answered, and whose session it is. */
 async function call(method, key) {
   // Not `Authorization`, which a proxy in front may use for its own password.
@@ -96,6 +101,7 @@ async function begin() {
   const byLink = link ? await logIn(link, "login.link") : {};
   const known = byLink.user ? byLink : judge(await call("GET"), byLink.problem ?? (isSecureContext ? "" : "login.https"));
   const user = known.user ?? await ask(known.problem);
+  roles = user.roles;
   const logOut = button({ class: "small", "data-i18n": "logout" }, () => call("DELETE").then(() => location.reload()));
   document.querySelector(".languages").before(el("p", { class: "user" }, el("span", { class: "muted", title: user.roles.join(", ") }, user.name), logOut));
   document.body.classList.remove("locked");

@@ -145,7 +145,7 @@ impl<'a> Chargers<'a> {
         for charge in self.zones.charge_points().filter(|charge| *charge != nearest) {
             // The straight flight is a cheap lower bound.
             let may_win = drone.pos.is_at_charge(charge) || drone.pos.distance_km(charge) / km_per_min < best.1;
-            if !may_win || !keeps_margin(drone, charge, self.zones, self.rules) {
+            if !may_win || !self.rules.energy.keeps_margin(drone, charge, self.zones) {
                 continue;
             }
             let ready = ready_min(charge);
@@ -218,20 +218,10 @@ impl<'a> Chargers<'a> {
     }
 }
 
-/// Whether `drone` may be sent to `charge`: it keeps the safety margin, or it just gets there and has no nearer choice.
+/// Whether `drone` may be sent to `charge`: see [`domain::energy::EnergyModel::may_send`].
 #[must_use]
 pub fn reaches(drone: &Drone, charge: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
-    let is_nearest = || {
-        zones
-            .nearest_charge(drone.pos)
-            .is_some_and(|(nearest, _)| nearest == charge)
-    };
-    keeps_margin(drone, charge, zones, rules) || (rules.energy.gets_to(drone, charge, zones) && is_nearest())
-}
-
-fn keeps_margin(drone: &Drone, charge: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
-    let is_enough = |km: f64| rules.energy.feasible(drone.battery, km);
-    is_enough(drone.pos.distance_km(charge)) && is_enough(zones.km_to_charge(drone.pos, charge))
+    rules.energy.may_send(drone, charge, zones)
 }
 
 #[cfg(test)]

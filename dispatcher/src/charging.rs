@@ -74,7 +74,7 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
                 let retired = Change::Retired {
                     full_after_pct: rules.full_after_pct,
                 };
-                changes.push(change(drone, retired, "charged after retiring"));
+                changes.push(DroneChange::new(drone, retired, "charged after retiring"));
             }
             _ => {}
         }
@@ -103,7 +103,7 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
     idle.retain(|drone| !helps.contains(drone.id.as_str()));
     for (drone, why) in unhelpful {
         let at = chargers.send(drone);
-        changes.push(change(drone, Change::Charge { at }, why));
+        changes.push(DroneChange::new(drone, Change::Charge { at }, why));
     }
     for (drone, _) in charging
         .iter()
@@ -112,18 +112,18 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
         let wanted = wanted_pct.get(drone.id.as_str()).copied().unwrap_or(0.0);
         let full_after_pct = rules.full_after_pct.max(wanted).min(FULL_PCT);
         if drone.is_charged(full_after_pct) {
-            changes.push(change(drone, Change::Charged { full_after_pct }, "charged"));
+            changes.push(DroneChange::new(drone, Change::Charged { full_after_pct }, "charged"));
         }
     }
     for drone in idle {
         if drone.is_topping_up() {
             if drone.is_charged(rules.full_after_pct) {
                 let full_after_pct = rules.full_after_pct;
-                changes.push(change(drone, Change::Charged { full_after_pct }, "topped up"));
+                changes.push(DroneChange::new(drone, Change::Charged { full_after_pct }, "topped up"));
                 continue;
             }
         } else if tops_up(drone, plan, rules) && chargers.spare(drone) {
-            changes.push(change(drone, Change::TopUp, "no order needs it now"));
+            changes.push(DroneChange::new(drone, Change::TopUp, "no order needs it now"));
             continue;
         }
         if let Some(missed) = plan.misses.get(drone.id.as_str()) {
@@ -134,7 +134,7 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
                 .filter(|id| !drone.feas_miss_set.contains(id))
                 .collect();
             if !fresh.is_empty() && drone.feas_miss < rules.early_charge_threshold {
-                changes.push(change(
+                changes.push(DroneChange::new(
                     drone,
                     Change::Missed { delivery_ids: fresh },
                     "too little battery for orders",
@@ -149,7 +149,9 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
 #[must_use]
 pub fn is_within_reach(change: &Change, drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> bool {
     match change {
-        Change::Charge { at: Some(at) } | Change::Divert { at } => reaches(drone, *at, zones, rules),
+        Change::Charge { at: Some(at) } | Change::Divert { at } | Change::SendHome { at, .. } => {
+            reaches(drone, *at, zones, rules)
+        }
         Change::Charge { at: None } | Change::TopUp | Change::Retire | Change::Wake | Change::Unstrand => {
             matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost) || !rules.energy.strands(drone, zones)
         }
@@ -176,20 +178,12 @@ pub fn with_parcels(carriers: &[(&Drone, &Delivery)], zones: &ZonesConfig, rules
     low.filter_map(|(drone, _)| {
         let why = "its parcel is on board, and its battery does not take it there";
         match drone.status {
-            _ if drone.is_available() => Some(change(drone, Change::Charge { at: None }, why)),
-            DroneStatus::Inactive => Some(change(drone, Change::Wake, why)),
+            _ if drone.is_available() => Some(DroneChange::new(drone, Change::Charge { at: None }, why)),
+            DroneStatus::Inactive => Some(DroneChange::new(drone, Change::Wake, why)),
             _ => None,
         }
     })
     .collect()
-}
-
-fn change(drone: &Drone, change: Change, why: &'static str) -> DroneChange {
-    DroneChange {
-        drone_id: drone.id.clone(),
-        change,
-        why,
-    }
 }
 
 fn must_charge(drone: &Drone, rules: &Rules) -> Option<&'static str> {
@@ -252,7 +246,7 @@ fn find_helpers<'a>(
         if let Some((index, charge)) = divertible(snapshot, order, rules, charging, may_leave, &starts) {
             let (drone, target) = &mut charging[index];
             *target = charge;
-            changes.push(change(
+            changes.push(DroneChange::new(
                 drone,
                 Change::Divert { at: charge },
                 "an order waits for its battery",
@@ -264,7 +258,7 @@ fn find_helpers<'a>(
             let is_under_way = charging.iter().any(|(drone, _)| rules.carries(drone.kind, kind));
             if let Some(index) = stopover(snapshot, order, rules, free).filter(|_| !is_under_way) {
                 let drone = free.swap_remove(index);
-                changes.push(change(
+                changes.push(DroneChange::new(
                     drone,
                     Change::Charge { at: None },
                     "to reach where an order needs it charged",
@@ -279,7 +273,11 @@ fn find_helpers<'a>(
             .nearest_charge(drone.pos)
             .is_some_and(|(nearest, _)| nearest == charge);
         let at = (!is_nearest).then_some(charge);
-        changes.push(change(drone, Change::Charge { at }, "an order waits for its battery"));
+        changes.push(DroneChange::new(
+            drone,
+            Change::Charge { at },
+            "an order waits for its battery",
+        ));
         wanted_pct.insert(drone.id.as_str(), FULL_PCT);
         chargers.add(drone, charge);
         charging.push((drone, charge));

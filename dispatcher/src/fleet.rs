@@ -3,8 +3,10 @@
 //! A change is planned from a snapshot. [`Change::apply`] later runs on the drone's latest record, and refuses if that state does not allow
 //! the change.
 
+use domain::control::{OutOfService, Recall};
 use domain::drone::{Drone, DroneError, Sign};
 use domain::geo::Point;
+use domain::parcel::ParcelState;
 
 /// A planned change of one drone.
 #[derive(Debug, Clone, PartialEq)]
@@ -15,6 +17,18 @@ pub struct DroneChange {
     pub change: Change,
     /// The reason, for the log.
     pub why: &'static str,
+}
+
+impl DroneChange {
+    /// A change of `drone`.
+    #[must_use]
+    pub fn new(drone: &Drone, change: Change, why: &'static str) -> Self {
+        Self {
+            drone_id: drone.id.clone(),
+            change,
+            why,
+        }
+    }
 }
 
 /// A change of a drone's record.
@@ -46,6 +60,27 @@ pub enum Change {
         /// Percent.
         full_after_pct: f64,
     },
+    /// Show the stop of the whole fleet, or its end, unless the drone is out of service by itself.
+    FollowFleet {
+        /// The stop.
+        stop: Option<OutOfService>,
+    },
+    /// A withheld drone gives up this delivery, unless it has loaded the parcel.
+    Withdraw {
+        /// The delivery.
+        delivery_id: String,
+        /// The charge point that it flies to, if it is in the air.
+        home: Option<Point>,
+    },
+    /// A withheld drone that is free flies to a charge point.
+    SendHome {
+        /// The charge point.
+        at: Point,
+        /// The recall that this was planned for. A newer one must not be overridden.
+        recall: Option<Recall>,
+    },
+    /// A recalled drone has arrived.
+    ArriveHome,
     /// Remember these orders as infeasible for it.
     Missed {
         /// Their ids.
@@ -95,6 +130,10 @@ impl Change {
             Self::Charged { .. } => "charged",
             Self::Retire => "retire",
             Self::Retired { .. } => "retired",
+            Self::FollowFleet { .. } => "follow_fleet",
+            Self::Withdraw { .. } => "withdraw",
+            Self::SendHome { .. } => "send_home",
+            Self::ArriveHome => "arrive_home",
             Self::Missed { .. } => "missed",
             Self::Release { .. } => "release",
             Self::Resume { .. } => "resume",
@@ -113,6 +152,10 @@ impl Change {
     /// [`DroneError`] when the drone's present state does not allow it.
     pub fn apply(&self, drone: &Drone) -> Result<Option<Drone>, DroneError> {
         match self {
+            // An operator has stepped in since this was planned.
+            Self::Wake | Self::TopUp | Self::Divert { .. } | Self::Retire if drone.is_withheld() => Ok(None),
+            Self::Charge { .. } if drone.recall.is_some() => Ok(None),
+            Self::SendHome { recall, .. } if *recall != drone.recall => Ok(None),
             Self::Wake => drone.wake().map(Some),
             Self::Charge { at } => drone.charge(*at).map(Some),
             Self::TopUp => drone.top_up().map(Some),
@@ -120,6 +163,17 @@ impl Change {
             Self::Charged { full_after_pct } => drone.charged(*full_after_pct).map(Some),
             Self::Retire => drone.retire().map(Some),
             Self::Retired { full_after_pct } => drone.retired(*full_after_pct).map(Some),
+            Self::FollowFleet { stop } => Ok((!drone.follows_fleet(stop.as_ref())).then(|| drone.marked(stop.clone()))),
+            Self::Withdraw { delivery_id, .. } if drone.has_confirmed(delivery_id, ParcelState::Loaded) => Ok(None),
+            Self::Withdraw { delivery_id, home } => {
+                let free = drone.release(delivery_id)?;
+                match home.filter(|_| drone.recall.is_none()) {
+                    Some(home) => free.sent_home(home).map(Some),
+                    None => Ok(Some(free)),
+                }
+            }
+            Self::SendHome { at, .. } => drone.sent_home(*at).map(Some),
+            Self::ArriveHome => Ok(drone.arrived_home()),
             Self::Missed { delivery_ids } => Ok(drone.missed(delivery_ids.iter().map(String::as_str))),
             Self::Release { delivery_id } => drone.release(delivery_id).map(Some),
             Self::Resume { delivery_id, .. } => drone.resume(delivery_id).map(Some),

@@ -6,8 +6,8 @@
 //! 2. [`policy`] chooses its drone, and the engine writes both records by compare-and-swap.
 //! 3. [`advance`] follows the drone. Each transition is published on the bus.
 //!
-//! [`charging`] and [`scale`] keep enough charged drones available. Decisions are pure functions, the engine carries them out, and this
-//! file connects it to the network.
+//! [`charging`] and [`scale`] keep enough charged drones available, and [`control`] plans for those that an operator withholds. Decisions
+//! are pure functions, the engine carries them out, and this file connects it to the network.
 
 pub mod advance;
 mod bus_loops;
@@ -15,6 +15,7 @@ pub mod chargers;
 pub mod charging;
 pub mod clock;
 pub mod config;
+pub mod control;
 pub mod engine;
 pub mod fleet;
 pub mod hints;

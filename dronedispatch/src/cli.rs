@@ -47,6 +47,8 @@ pub enum Command {
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Doctor(Box<operator_tools::doctor::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Fleet(Box<operator_tools::fleet::Args>),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Kv(Box<operator_tools::kv::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Receive(Box<operator_tools::receive::Args>),

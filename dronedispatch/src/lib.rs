@@ -5,7 +5,7 @@
 //!   loopback interface like separate programs, and use the in-process bus or RabbitMQ.
 //! - `bench kv` measures the KV beside etcd and Redis (crate `kv-bench`).
 //! - `simulate` compares dispatch policies under a virtual clock (crate `dispatch-bench`).
-//! - `backup`, `restore`, `key`, `audit`, `certs`, `doctor`, `kv`, `receive`, `ring`, `slo`, `slo-watch`, `top` and `workflow`
+//! - `backup`, `restore`, `key`, `audit`, `certs`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`, `top` and `workflow`
 //!   are the operator's tools (crate `operator-tools`).
 //!
 //! Modules:
@@ -51,6 +51,7 @@ pub fn main() -> ExitCode {
         Command::Certs(args) => return operator_tools::certs::main(&args),
         Command::City(args) => return operator_tools::city::main(&args),
         Command::Doctor(args) => return operator_tools::doctor::main(&args),
+        Command::Fleet(args) => return operator_tools::fleet::main(&args),
         Command::Kv(args) => return operator_tools::kv::main(&args),
         Command::Receive(args) => return operator_tools::receive::main(&args),
         Command::Ring(args) => return operator_tools::ring::main(&args),

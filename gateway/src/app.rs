@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use domain::energy::EnergyModel;
 use kv_client::Kv;
 use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::counter::Counter;
@@ -31,6 +32,7 @@ pub(crate) struct App {
     pub(crate) weight_limit: WeightLimit,
     pub(crate) clock: Clock,
     pub(crate) zones: Arc<Zones>,
+    pub(crate) energy: EnergyModel,
     pub(crate) listing: Listing,
     pub(crate) stats: Arc<Stats>,
     pub(crate) recent: RecentEvents,
@@ -50,6 +52,7 @@ pub(crate) struct OrderCounters {
     pub(crate) unavailable: Counter,
     pub(crate) unknown: Counter,
     pub(crate) cancelled: Counter,
+    pub(crate) ended: Counter,
 }
 
 impl OrderCounters {
@@ -71,6 +74,7 @@ impl OrderCounters {
                 "Orders of which it is not known whether they were stored",
             ),
             cancelled: counter("orders_cancelled", "Orders cancelled through the API"),
+            ended: counter("orders_ended", "Orders that an operator ended after their pick-up"),
         }
     }
 }

@@ -7,12 +7,13 @@ use std::path::PathBuf;
 use clap::Parser;
 use clap::builder::NonEmptyStringValueParser;
 use domain::chargers::{DEFAULT_CHARGER_SLOTS, MAX_CHARGER_SLOTS};
+use domain::energy::EnergyModel;
 use domain::keys;
 use domain::no_fly::NoFlyArgs;
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, MAX_GRID_SIDE, ZonesConfig, ZonesError};
 use service::door::DoorArgs;
 use service::program::Program;
-use service::settings::{CommonArgs, SettingError, at_least_one, positive};
+use service::settings::{CommonArgs, SettingError, at_least_one, non_negative, percent, positive};
 use service::traces::TraceArgs;
 use slo::Spec;
 
@@ -109,6 +110,14 @@ pub struct Config {
     #[arg(long, env = "CHARGER_SLOTS", default_value_t = DEFAULT_CHARGER_SLOTS, value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_CHARGER_SLOTS)), value_name = "N")]
     pub charger_slots: u32,
 
+    /// Battery that flying costs, percent per km, as the dispatcher has it; a recall to a charger out of reach is rejected
+    #[arg(long, env = "BATTERY_PER_KM", default_value = "2", value_parser = non_negative, value_name = "PCT")]
+    pub battery_per_km: f64,
+
+    /// Battery that must be left after a mission, percent, as the dispatcher has it; for the same
+    #[arg(long, env = "SAFETY_MARGIN_PCT", default_value = "5", value_parser = percent, value_name = "PCT")]
+    pub safety_margin_pct: f64,
+
     /// lb's address, http://host:port, for its figures in GET /cluster; none are shown when it is empty
     #[arg(long, env = "LB_STATUS_URL", value_name = "URL")]
     pub lb_status_url: Option<String>,
@@ -179,6 +188,13 @@ fn check_optional_url(setting: &str, url: &str) -> Result<(), SettingError> {
 }
 
 impl Config {
+    pub(crate) const fn energy(&self) -> EnergyModel {
+        EnergyModel {
+            battery_per_km: self.battery_per_km,
+            safety_margin_pct: self.safety_margin_pct,
+        }
+    }
+
     /// The grid and the no-fly zones that the settings describe.
     ///
     /// # Errors
@@ -321,6 +337,8 @@ mod tests {
             ("--stats-window-sec", "-1", "STATS_WINDOW_SEC"),
             ("--speed-base-kmh", "0", "SPEED_BASE_KMH"),
             ("--time-scale", "-28", "TIME_SCALE"),
+            ("--battery-per-km", "-1", "BATTERY_PER_KM"),
+            ("--safety-margin-pct", "101", "SAFETY_MARGIN_PCT"),
         ] {
             let flag = format!("{flag}={value}");
             let error = try_parse_from::<Config>(["gateway", &flag]).unwrap_err().to_string();

@@ -16,7 +16,7 @@ pub(crate) struct ErrorFields {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     id: Option<String>,
-    /// The status that prevents a cancellation.
+    /// The status that prevents cancelling or ending the order.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "DeliveryStatus")]
     status: Option<DeliveryStatus>,

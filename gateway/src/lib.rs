@@ -11,6 +11,7 @@
 //! Where to look:
 //! - `routes`: what is served; `slashes`: paths with surplus slashes
 //! - `submit`: how an order gets into the KV; `cancel`; `listing`: reads; `visibility`: who sees which order
+//! - `control`: an operator's actions; `close`: ends an order, for `cancel` and `control`
 //! - `index`, `hints`, `status`, `idempotency`: background loops
 //! - `feed`: `GET /events`; `playback`: `GET /playback`; `cluster`: `GET /cluster`; `stats`: counts of deliveries
 //! - `zones`: the city, and `/zones`
@@ -24,9 +25,11 @@ mod asset;
 mod body;
 mod cancel;
 mod clock;
+mod close;
 mod cluster;
 mod coalesce;
 mod config;
+mod control;
 mod error;
 mod feed;
 mod hash;

@@ -127,7 +127,7 @@ pub(crate) struct ZonedDrone {
 }
 
 impl ZonedDrone {
-    fn new(found: Versioned<Map<String, Value>>, zones: &ZonesConfig) -> Self {
+    pub(crate) fn new(found: Versioned<Map<String, Value>>, zones: &ZonesConfig) -> Self {
         let mut record = screen(keys::drone_id(&found.key).unwrap_or_default(), found.value);
         record.remove("zone");
         let zone = zone_of(&record, zones);
@@ -137,6 +137,14 @@ impl ZonedDrone {
             zone,
             telemetry_error,
         }
+    }
+
+    /// Without the operator's words, which are for staff.
+    pub(crate) fn for_customer(mut self) -> Self {
+        if let Some(Value::Object(mark)) = self.record.get_mut("out_of_service") {
+            mark.remove("reason");
+        }
+        self
     }
 
     /// A field of the record, if it is a string.
@@ -280,7 +288,8 @@ pub(crate) fn no_drone() -> ApiError {
     ApiError::not_found("Drone not found")
 }
 
-async fn read<T, F, Fut>(attempt: F) -> Result<T, ApiError>
+/// Repeats a read until it succeeds or the request's time is up.
+pub(crate) async fn read<T, F, Fut>(attempt: F) -> Result<T, ApiError>
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<T, KvError>>,

@@ -46,6 +46,7 @@ const FILES: &[(&str, &str)] = files! {
     "panel.js" "past.js" "playback.js" "plot.js" "print.css" "promises.js" "recording.js" "request.js" "rome.js"
     "selection.js" "session.js" "slo.js" "sprites.js" "store.js" "stream.js" "style.css" "swarm-gl.js" "swarm-pixels.js" "swarm.js"
     "order-search.js" "order-terms.css" "order-terms.js"
+    "control-dialog.js" "control.css" "drone-actions.js" "end-order.js" "fleet-switch.js" "withheld.js"
     "table.js" "tables.js" "tiles.js" "track.html" "track.js" "tracks.js" "trouble.js" "turns.js" "webhooks.js" "workflows.js"
     "city-cards.js" "city-feed.js" "city.js" "cluster-dispatchers.js" "light.js" "map-labels.js" "map-no-fly.js" "shape.js"
     "tab-title.js" "validity.js" "ways.js"

@@ -35,7 +35,7 @@ const ANSWER_FRAMES_MIN: usize = 3;
 /// An answer takes no further frame beyond this size, once it has [`ANSWER_FRAMES_MIN`].
 const ANSWER_BYTES: usize = 512 << 10;
 /// The fields of a drone that the page shows.
-const DRONE_FIELDS: [&str; 10] = [
+const DRONE_FIELDS: [&str; 12] = [
     "id",
     "type",
     "status",
@@ -46,6 +46,8 @@ const DRONE_FIELDS: [&str; 10] = [
     "at_charge",
     "charge_at",
     "charge_queue",
+    "out_of_service",
+    "recall",
 ];
 
 /// Query of `GET /playback`.

@@ -33,7 +33,7 @@ use crate::sender::Sender;
 use crate::stats::Counts;
 use crate::status::ReceivedEvent;
 use crate::submit::{IDEMPOTENCY_KEY_NAME, IdempotencyKey, idempotency_key};
-use crate::{cancel, feed, openapi, page, submit, visibility, zones};
+use crate::{cancel, control, feed, openapi, page, submit, visibility, zones};
 
 /// Largest order, in bytes. A typical one has about 150.
 pub(crate) const ORDER_MAX_BYTES: usize = 64 * 1024;
@@ -45,16 +45,16 @@ const ORDER_BODY: BodyLimit = BodyLimit {
 /// Events in the answer of `/stats`.
 const RECENT_SHOWN: usize = 20;
 /// The id in the document's examples.
-const EXAMPLE_ID: &str = "01a1fcdb-cf0a-747f-8ff7-325d53dafb5d";
+pub(crate) const EXAMPLE_ID: &str = "01a1fcdb-cf0a-747f-8ff7-325d53dafb5d";
 
-type Shared = State<Arc<App>>;
+pub(crate) type Shared = State<Arc<App>>;
 
 /// A response that is a stored record. Clients compare and copy these, so warnings go into the headers alone.
-type Record<T> = (Extension<FixedBody>, Json<T>);
+pub(crate) type Record<T> = (Extension<FixedBody>, Json<T>);
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(transparent)]
-struct Id(#[schemars(length(max = 200))] String);
+pub(crate) struct Id(#[schemars(length(max = 200))] pub(crate) String);
 
 /// A parcel's route around the no-fly zones.
 #[derive(Serialize, JsonSchema)]
@@ -115,7 +115,9 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
         .get("/dashboard/{version}/{file}", Right::Public, versioned)
         .hidden()
         .group("deliveries", delivery_routes().into_iter().chain([track]))
+        .group("deliveries", control::delivery_routes())
         .group("fleet", zones::routes().into_iter().chain(fleet_routes()))
+        .group("fleet", control::fleet_routes())
         .group("watching", watching_routes())
         .group(cluster::TAG.0, [dispatchers])
         .group(SERVICE_TAG, service)
@@ -329,7 +331,7 @@ async fn playback(State(app): Shared, Query(query): Query<PlaybackQuery>) -> Res
         .map_err(|error| ApiError::internal(format!("the recording cannot be read: {error}")))
 }
 
-fn record<T>(record: T) -> Record<T> {
+pub(crate) fn record<T>(record: T) -> Record<T> {
     (Extension(FixedBody), Json(record))
 }
 

@@ -112,6 +112,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         zones,
         stats: Arc::new(Stats::new(kv.clone(), Arc::clone(&clock))),
         recent: RecentEvents::new(&metrics),
+        energy: config.energy(),
         feed: Arc::new(Feed::new(
             config.events_viewers_max,
             Duration::from_secs_f64(config.stats_window_sec),

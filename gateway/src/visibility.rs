@@ -39,7 +39,7 @@ pub(crate) async fn drone(listing: &Listing, principal: &Principal, id: &str) ->
     }
     let order = drone.text("current_delivery").ok_or_else(no_drone)?;
     match delivery(listing, principal, order).await {
-        Ok(_) => Ok(drone),
+        Ok(_) => Ok(drone.for_customer()),
         Err(error) if error.status.is_client_error() => Err(no_drone()),
         Err(error) => Err(error),
     }

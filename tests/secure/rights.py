@@ -31,6 +31,8 @@ TABLES = {
         (r"(PUT|DELETE) /zones", ""),
         (r"GET /(drones|stats|slo|playback|cluster.*|chaos)", STAFF),
         (r"POST /chaos/x/x", "operator"),
+        (r"GET /fleet/out-of-service", STAFF),
+        (r"(PUT|DELETE) /(fleet|drones/x)/out-of-service|(POST|DELETE) /drones/x/recall|POST /deliveries/x/end", "operator"),
     ],
     "kvfront": [
         (r"GET /(cluster|ring|ring/change)", STAFF),

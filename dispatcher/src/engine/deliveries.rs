@@ -84,6 +84,7 @@ impl Engine {
         let steps: Vec<Transition> = self
             .mirror
             .flights()
+            .filter(|(delivery, drone)| !self.must_not_start(&delivery.record, drone))
             .filter_map(|(delivery, drone)| {
                 advance::step_of(&delivery.record, drone, self.mirror.has_moved(drone), eps_km, now)
             })

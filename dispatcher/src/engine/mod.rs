@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use city_store::Follower;
+use domain::control::OutOfService;
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::{Drone, DroneStatus};
 use domain::events::{DeliveryEvent, DeliveryStatusChanged};
@@ -27,6 +28,7 @@ use trace::Tracer;
 
 use crate::charging;
 use crate::clock::Clock;
+use crate::control;
 use crate::fleet::{Change, DroneChange};
 use crate::hints::{Hints, Watch};
 use crate::limits::{
@@ -52,6 +54,7 @@ mod refresh;
 mod scheduled;
 mod snapshot;
 mod take_back;
+mod withhold;
 
 /// The dependencies of an [`Engine`].
 pub struct Parts {
@@ -97,6 +100,8 @@ pub struct Engine {
     suspects: HashMap<reconcile::Suspect, f64>,
     /// Orders and drones to skip, and until when. Another writer has locked them, or requests for their keys fail.
     hold_off: HashMap<String, f64>,
+    /// The stop of the whole fleet, as this round has read it.
+    fleet_stop: Option<OutOfService>,
     surplus_since: Option<f64>,
     swaps_due: Timer,
     /// What [`Mirror::changes`] was when swaps were last looked for.
@@ -137,6 +142,7 @@ impl Engine {
             orphans: HashMap::new(),
             suspects: HashMap::new(),
             hold_off: HashMap::new(),
+            fleet_stop: None,
             surplus_since: None,
             swaps_due: Timer::default(),
             swaps_seen: None,
@@ -165,6 +171,7 @@ impl Engine {
         self.refresh_fleet(hints.drones).await?;
         let orders = self.with_due(hints.orders);
         self.refresh_orders(orders).await?;
+        self.follow_fleet_stop().await?;
         if !self.set_aside().await? || !self.screen().await? {
             return Ok(RoundReport { again: true });
         }
@@ -172,6 +179,7 @@ impl Engine {
         self.lose_silent().await?;
         self.reconcile().await?;
         self.check_reach().await?;
+        self.stand_down().await?;
         self.wake().await?;
         let again = self.match_and_charge().await?;
         self.retire().await?;
@@ -207,13 +215,18 @@ impl Engine {
         self.parts.clock.now_unix_sec()
     }
 
+    /// The drones that fleet sizing counts and changes. Withheld ones are left out, so others replace them.
+    fn scalable(&self) -> Vec<&Drone> {
+        let drones = self.mirror.drones.values().map(|stored| &stored.record);
+        drones.filter(|drone| !self.withholds(drone)).collect()
+    }
+
     /// Wakes drones if the active fleet is too small for the waiting orders.
     async fn wake(&mut self) -> Result<(), KvError> {
         let Some(autoscale) = self.parts.rules.autoscale else {
             return Ok(());
         };
-        let drones: Vec<&Drone> = self.mirror.drones.values().map(|stored| &stored.record).collect();
-        let changes = scale::plan_wake(&drones, &self.mirror.pending_by_type(), autoscale);
+        let changes = scale::plan_wake(&self.scalable(), &self.mirror.pending_by_type(), autoscale);
         self.change_drones(changes).await.map(drop)
     }
 
@@ -223,8 +236,7 @@ impl Engine {
             return Ok(());
         };
         let now = self.now();
-        let drones: Vec<&Drone> = self.mirror.drones.values().map(|stored| &stored.record).collect();
-        let changes = scale::plan_retire(&drones, &self.mirror.pending_by_type(), autoscale);
+        let changes = scale::plan_retire(&self.scalable(), &self.mirror.pending_by_type(), autoscale);
         if changes.is_empty() {
             self.surplus_since = None;
             return Ok(());
@@ -269,7 +281,10 @@ impl Engine {
         let mut charging = charging::plan(&snapshot, &plan, &self.parts.rules);
         charging.extend(charging::with_parcels(&carriers, &self.zones, &self.parts.rules));
         let outlook_due = self.outlook_due.is_due(now, OUTLOOK_EVERY_SEC);
-        let outlooks = outlook_due.then(|| outlook::waiting(&snapshot, &plan, &self.parts.rules));
+        let outlooks = outlook_due.then(|| match self.fleet_stop {
+            Some(_) => control::outlooks_while_stopped(&snapshot.pending),
+            None => outlook::waiting(&snapshot, &plan, &self.parts.rules),
+        });
         let fell_back = plan.fell_back;
         let (taken_back, assignments) = (plan.taken_back, plan.assignments);
         if let Some(stopped) = fell_back {

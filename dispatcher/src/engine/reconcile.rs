@@ -77,11 +77,10 @@ pub(super) fn repair(
     let drone_holds = drone.is_some_and(|drone| holds(drone, delivery_id));
     let names_drone = delivery
         .is_some_and(|delivery| delivery.status.has_drone() && delivery.drone_id.as_deref() == Some(&suspect.drone_id));
+    let may_keep = rules.trusts_drones && !drone.is_some_and(Drone::is_withheld);
     match (drone_holds, names_drone, delivery) {
         (true, true, _) | (false, false, _) => Repair::None,
-        (true, false, Some(delivery)) if delivery.status == DeliveryStatus::Pending && rules.trusts_drones => {
-            Repair::Assign
-        }
+        (true, false, Some(delivery)) if delivery.status == DeliveryStatus::Pending && may_keep => Repair::Assign,
         (true, false, _) => Repair::Drone(
             Change::Release {
                 delivery_id: delivery_id.clone(),

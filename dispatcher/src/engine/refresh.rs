@@ -186,7 +186,11 @@ impl Engine {
     }
 
     /// Reads these orders' records into the mirror. Returns the ids without a record, and the ids of ended orders.
-    async fn read_orders(&mut self, ids: &BTreeSet<String>, now: f64) -> Result<(Vec<String>, Vec<String>), KvError> {
+    pub(super) async fn read_orders(
+        &mut self,
+        ids: &BTreeSet<String>,
+        now: f64,
+    ) -> Result<(Vec<String>, Vec<String>), KvError> {
         let results = self
             .batch(ids.iter().map(|id| op::get(keys::delivery(id))).collect())
             .await?;

@@ -11,14 +11,16 @@ impl Engine {
     /// The current snapshot. It leaves out:
     ///
     /// - Orders and drones that are held off for a while, and stranded drones.
+    /// - Drones that an operator withholds.
     /// - Pending orders that a drone is already busy with. Reconciling finishes these half-made assignments.
     /// - Drones that an order names but that do not hold it. Reconciling decides whether they resume it or charge for it.
     pub(super) fn snapshot(&self, now: f64, wants_swaps: bool) -> Snapshot<'_> {
         let (mirror, rules) = (&self.mirror, &self.parts.rules);
         let free_to_touch = |id: &str| !self.hold_off.contains_key(id);
         let claimed = mirror.claimed();
-        let fleet = mirror.drones.values().map(|stored| &stored.record);
-        let busy = fleet.clone().filter(|drone| drone.status == DroneStatus::Busy);
+        let all = mirror.drones.values().map(|stored| &stored.record);
+        let fleet = all.clone().filter(|drone| !self.withholds(drone));
+        let busy = all.filter(|drone| drone.status == DroneStatus::Busy);
         let held: HashSet<&str> = busy.filter_map(|drone| drone.current_delivery.as_deref()).collect();
         let mut pending: Vec<_> = (mirror.pending())
             .filter(|order| free_to_touch(&order.id) && !held.contains(order.id.as_str()))
@@ -32,6 +34,7 @@ impl Engine {
             wants_swaps
                 && free_to_touch(&order.id)
                 && free_to_touch(&drone.id)
+                && !self.withholds(drone)
                 && may_be_taken_back(order, drone, now, rules)
         });
         Snapshot {

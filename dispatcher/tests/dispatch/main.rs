@@ -10,6 +10,7 @@ mod charging;
 mod city;
 mod compare;
 mod confirmations;
+mod control;
 mod crashes;
 mod energy;
 mod fleet_size;

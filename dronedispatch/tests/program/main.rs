@@ -6,6 +6,7 @@
 )]
 
 mod docs;
+mod fleet;
 mod lock;
 mod output;
 mod ring;

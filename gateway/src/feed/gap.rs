@@ -13,6 +13,7 @@ use domain::drone::DroneType;
 use domain::geo::Point;
 use domain::order::due_at;
 use schemars::JsonSchema;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::sample::{SampleKey, micros, sample_key};
@@ -33,6 +34,9 @@ pub(super) struct Trip {
     origin: Point,
     destination: Point,
     weight: f64,
+    /// Present if it was handed over by hand. The bounds hold only for flights.
+    #[serde(default)]
+    operator_note: Option<IgnoredAny>,
 }
 
 impl Trip {
@@ -82,7 +86,7 @@ impl Trips {
     pub(super) fn note(&mut self, id: &str, trip: Trip) {
         let numbers = [trip.timestamp, trip.delivered_at, trip.weight];
         let direct_km = trip.origin.distance_km(trip.destination);
-        if numbers.iter().all(|number| number.is_finite()) && direct_km.is_finite() {
+        if numbers.iter().all(|number| number.is_finite()) && direct_km.is_finite() && trip.operator_note.is_none() {
             self.by_end.insert(sample_key(id, trip.delivered_at), trip);
             if self.by_end.len() > ORDERS_MAX {
                 self.by_end.pop_first();
@@ -158,6 +162,7 @@ mod tests {
             origin: Point::new(41.0, 12.0),
             destination: Point::new(41.0 + km * KM, 12.0),
             weight,
+            operator_note: None,
         }
     }
 

@@ -8,6 +8,7 @@
 mod cancelling;
 mod city;
 mod cluster;
+mod control;
 mod document;
 mod events;
 mod order_terms;

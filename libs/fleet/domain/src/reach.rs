@@ -23,6 +23,24 @@ impl EnergyModel {
         is_enough(drone.pos.distance_km(charge)) && is_enough(zones.km_to_charge(drone.pos, charge))
     }
 
+    /// Whether `drone` gets to `charge` with the safety margin to spare.
+    #[must_use]
+    pub fn keeps_margin(&self, drone: &Drone, charge: Point, zones: &ZonesConfig) -> bool {
+        let is_enough = |km: f64| self.feasible(drone.battery, km);
+        is_enough(drone.pos.distance_km(charge)) && is_enough(zones.km_to_charge(drone.pos, charge))
+    }
+
+    /// Whether `drone` may be sent to `charge`: it keeps the safety margin, or it just gets there and has no nearer choice.
+    #[must_use]
+    pub fn may_send(&self, drone: &Drone, charge: Point, zones: &ZonesConfig) -> bool {
+        let is_nearest = || {
+            zones
+                .nearest_charge(drone.pos)
+                .is_some_and(|(nearest, _)| nearest == charge)
+        };
+        self.keeps_margin(drone, charge, zones) || (self.gets_to(drone, charge, zones) && is_nearest())
+    }
+
     /// Whether `drone` gets to no charge point of the city.
     #[must_use]
     pub fn strands(&self, drone: &Drone, zones: &ZonesConfig) -> bool {

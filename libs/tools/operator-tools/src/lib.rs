@@ -4,6 +4,7 @@
 //! - [`city`]: sets, checks and shows the city.
 //! - [`keys`]: API keys. [`audit`]: the audit log. [`certs`]: certificates for TLS between services.
 //! - [`kv`]: the KV from the command line. [`backup`]: a whole installation to a file, and back.
+//! - [`fleet`]: takes drones out of service, recalls them, and ends orders.
 //! - [`ring`]: adds, removes and replaces nodes of the KV.
 //! - [`slo`]: checks service level objectives. [`slo_watch`]: requests, errors and percentiles per interval.
 //! - [`receive`]: a receiver of webhooks.
@@ -18,6 +19,7 @@ pub mod certs;
 pub mod city;
 pub mod compose;
 pub mod doctor;
+pub mod fleet;
 pub mod gateway;
 pub mod keys;
 pub mod kv;

@@ -10,13 +10,14 @@ use snapshot::Service;
 const API_KEY_PREFIX: &str = "auth:key:";
 /// The ids of API keys that are remembered. A few are enough to tell whether the secret fits.
 const API_KEYS_MAX: usize = 100;
-/// What an installation writes by itself when it starts on empty disks.
-const OWN_KEYS: [&str; 5] = [
+/// What an installation writes by itself when it starts on empty disks, and what may come and go with its fleet.
+const OWN_KEYS: [&str; 6] = [
     keys::ZONES_CONFIG,
     keys::ZONES_FALLBACK,
     keys::DRONES_INDEX,
     keys::DISPATCHER_ALIVE,
     keys::BACKUP_RUNNING,
+    keys::FLEET_OUT_OF_SERVICE,
 ];
 const OWN_PREFIXES: [&str; 4] = [
     keys::DRONE_PREFIX,

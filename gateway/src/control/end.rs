@@ -1,0 +1,52 @@
+//! `POST /deliveries/{id}/end`: ends a delivery whose parcel is on board, as failed or as delivered.
+
+use axum::extract::State;
+use domain::control::REASON_ENDED_BY_OPERATOR;
+use domain::control::requests::{EndRequest, Ending, Note};
+use domain::delivery::{Delivery, TransitionError};
+use service::http::{ApiError, Json, Path, Warnings, detached};
+
+use crate::app::App;
+use crate::close::close;
+use crate::error::conflict;
+use crate::routes::{Id, Record, Shared, record};
+
+pub(super) async fn end_delivery(
+    State(app): Shared,
+    Path(Id(id)): Path<Id>,
+    warnings: Warnings,
+    Json(EndRequest { status, reason }): Json<EndRequest>,
+) -> Result<Record<Delivery>, ApiError> {
+    detached(async move {
+        let ended = end(&app, &id, status, REASON_ENDED_BY_OPERATOR, &reason).await?;
+        if ended.operator_note != Some(reason.to_string()) {
+            warnings.add("reason is ignored: the delivery was ended earlier, with another one");
+        }
+        Ok(record(ended))
+    })
+    .await
+}
+
+/// Ends the delivery and frees its drone. `code` becomes the `reason` of a failed one. A repeated request changes nothing.
+///
+/// # Errors
+/// 404, 409 before the pick-up or when it has ended otherwise, 503.
+pub(super) async fn end(app: &App, id: &str, ending: Ending, code: &str, note: &Note) -> Result<Delivery, ApiError> {
+    let transition = |record: &Delivery| {
+        if record.was_ended_as(ending) {
+            return Ok(record.clone());
+        }
+        record.end(ending, code, note, app.now()).map_err(|error| {
+            let detail = match error {
+                TransitionError::Leg { .. } => format!("{error}; cancel it with DELETE /deliveries/{id}"),
+                TransitionError::Status { status, .. } => {
+                    format!("delivery {id} has already ended as {}", status.name())
+                }
+            };
+            conflict(record.status, detail)
+        })
+    };
+    let ended = close(app, id, "ended", &transition).await?;
+    app.counters.ended.inc();
+    Ok(ended)
+}

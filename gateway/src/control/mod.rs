@@ -1,0 +1,66 @@
+//! An operator's actions: out of service and back, recalls, and the end of a delivery after its pick-up.
+//!
+//! The gateway writes an operator's decision into the KV, where it holds at once. The dispatcher does what follows from it, such as taking
+//! back an order.
+
+mod body;
+mod end;
+mod out_of_service;
+mod recall;
+mod records;
+
+use std::sync::Arc;
+
+use domain::control::requests::{OutOfServiceRequest, RecallRequest};
+use service::auth::Right;
+use service::http::route::{Route, delete, get, post, put};
+
+use crate::app::App;
+use crate::routes::EXAMPLE_ID;
+
+/// The routes below `/deliveries`.
+pub(crate) fn delivery_routes() -> [Route<Arc<App>>; 1] {
+    [post("/deliveries/{id}/end", Right::Operate, end::end_delivery)
+        .doc("endDelivery", "End a delivery after its pick-up")
+        .example("id", EXAMPLE_ID)
+        .returns(200, "Ended, by this request or an earlier one. Its drone is free")
+        .errors(&[404, 409, 422])]
+}
+
+/// The routes below `/drones` and `/fleet`.
+pub(crate) fn fleet_routes() -> [Route<Arc<App>>; 7] {
+    let of_drone = |route: Route<Arc<App>>| route.example("id", "drone-1").errors(&[404, 409, 422]);
+    let (drone, fleet, recall) = (
+        "/drones/{id}/out-of-service",
+        "/fleet/out-of-service",
+        "/drones/{id}/recall",
+    );
+    [
+        of_drone(put(drone, Right::Operate, out_of_service::take_drone_out))
+            .doc("takeDroneOutOfService", "Take a drone out of service")
+            .description("An order that is not picked up waits again. A parcel on board is still delivered.")
+            .request::<OutOfServiceRequest>()
+            .optional_body(),
+        of_drone(delete(drone, Right::Operate, out_of_service::put_drone_back))
+            .doc("putDroneInService", "Put a drone back in service"),
+        of_drone(post(recall, Right::Operate, recall::recall_drone))
+            .doc("recallDrone", "Call a drone back to a charger")
+            .description(
+                "It gets no order until it has arrived and charged. An order that is not picked up waits again.",
+            )
+            .request::<RecallRequest>()
+            .optional_body(),
+        of_drone(delete(recall, Right::Operate, recall::cancel_recall)).doc("cancelRecall", "Cancel a drone's recall"),
+        get(fleet, Right::View, out_of_service::show_fleet)
+            .doc("getFleetService", "Get whether the fleet is out of service"),
+        put(fleet, Right::Operate, out_of_service::take_fleet_out)
+            .doc("takeFleetOutOfService", "Take the whole fleet out of service")
+            .description("This includes drones that join later. Orders are still accepted, and wait.")
+            .request::<OutOfServiceRequest>()
+            .optional_body()
+            .errors(&[422]),
+        delete(fleet, Right::Operate, out_of_service::put_fleet_back)
+            .doc("putFleetInService", "Put the fleet back in service")
+            .description("Drones that were taken out by themselves stay out of service."),
+    ]
+}
