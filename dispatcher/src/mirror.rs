@@ -62,13 +62,13 @@ impl Mirror {
             self.changes += u64::from(self.orders.remove(&id).is_some());
             return;
         }
-        // An order that has a drone is flyable. A pending one keeps the result of its earlier check.
+        // An order that comes with a drone was checked by another dispatcher. A known one keeps the result of its earlier check.
         let known = self.orders.get(&id);
         let state = |record: &Delivery| (record.status, record.leg);
         let is_news = known.is_none_or(|known| state(&known.stored.record) != state(&stored.record));
         self.changes += u64::from(is_news);
         let told_at = known.map_or(0.0, |order| order.told_at);
-        let flyable = known.is_some_and(|order| order.flyable) || stored.record.status.has_drone();
+        let flyable = known.map_or(stored.record.status.has_drone(), |order| order.flyable);
         self.orders.insert(
             id,
             Order {
@@ -80,10 +80,10 @@ impl Mirror {
         );
     }
 
-    /// The zones have changed: waiting orders have to be checked against them again.
+    /// The zones have changed: orders have to be checked against them again, now or when they lose their drone.
     pub(crate) fn screen_again(&mut self) {
         for order in self.orders.values_mut() {
-            order.flyable = order.stored.record.status.has_drone();
+            order.flyable = false;
         }
     }
 

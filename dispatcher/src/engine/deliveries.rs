@@ -51,7 +51,8 @@ impl Engine {
         let now = self.now();
         let (zones, energy) = (&self.zones, &self.parts.rules.energy);
         let mut failed = Vec::new();
-        for order in self.mirror.orders.values_mut().filter(|order| !order.flyable) {
+        let orders = self.mirror.orders.values_mut();
+        for order in orders.filter(|order| !order.flyable && !order.stored.record.status.has_drone()) {
             let record = &order.stored.record;
             let reason = if !zones.serves(record.origin) || !zones.serves(record.destination) {
                 REASON_OUT_OF_AREA

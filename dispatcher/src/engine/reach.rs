@@ -1,6 +1,7 @@
 //! Keeps the drones' records in step with what their batteries reach: see [`domain::reach`].
 
 use domain::drone::{Drone, DroneStatus};
+use domain::geo::Point;
 use domain::zones::ZonesConfig;
 use kv_client::KvError;
 
@@ -12,7 +13,7 @@ use crate::rules::Rules;
 const REACH_EVERY_SEC: f64 = 1.0;
 
 impl Engine {
-    /// Marks and unmarks stranded drones, and redirects those whose charger is gone.
+    /// Marks and unmarks stranded drones, and redirects those whose charger is gone or out of reach.
     pub(super) async fn check_reach(&mut self) -> Result<(), KvError> {
         let now = self.now();
         if !self.reach_due.is_due(now, REACH_EVERY_SEC) {
@@ -21,7 +22,7 @@ impl Engine {
         self.reach_due.done(now);
         let drones = self.mirror.drones.values().map(|stored| &stored.record);
         let changes = drones
-            .filter_map(|drone| plan(drone, &self.zones, &self.parts.rules))
+            .filter_map(|drone| plan(drone, &self.zones, &self.parts.rules, now))
             .collect();
         for applied in self.change_drones(changes).await? {
             if applied.change == Change::Strand {
@@ -32,15 +33,17 @@ impl Engine {
     }
 }
 
-fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneChange> {
+fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) -> Option<DroneChange> {
     let is_free = !matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost);
     let is_stranded = is_free && rules.energy.strands(drone, zones);
     let (change, why) = match (drone.stranded, is_stranded) {
         (was, true) if !was || drone.is_sent_to_charge() => (Change::Strand, "it cannot reach any charger"),
         (true, false) => (Change::Unstrand, "it is no longer stranded"),
+        (_, true) => return None,
+        _ if must_leave(drone, zones, now) => (Change::Charge { at: None }, "a no-fly zone will soon apply there"),
         _ => {
-            let at = drone.aimed(zones)?.charge_at?;
-            (Change::Aim { at }, "the city's chargers have changed")
+            let at = better_charger(drone, zones, rules)?;
+            (Change::Aim { at }, "its charger is gone or out of reach")
         }
     };
     Some(DroneChange {
@@ -48,4 +51,23 @@ fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneChange
         change,
         why,
     })
+}
+
+/// Whether an idle drone stands in a zone that does not apply yet. Once it does, the drone stays on the ground.
+fn must_leave(drone: &Drone, zones: &ZonesConfig, now: f64) -> bool {
+    let is_free = drone.status == DroneStatus::Idle && drone.out_of_service.is_none();
+    is_free && zones.no_fly.zone_of(drone.pos).is_some() && zones.no_fly.applying_at(drone.pos, now).is_none()
+}
+
+/// Where a drone that was sent to charge should go instead; `None` if its target is fine.
+fn better_charger(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<Point> {
+    if let Some(aimed) = drone.aimed(zones) {
+        return aimed.charge_at;
+    }
+    let target = drone.charge_at.filter(|_| drone.is_sent_to_charge())?;
+    if rules.energy.gets_to(drone, target, zones) {
+        return None;
+    }
+    let (nearest, _) = zones.nearest_charge(drone.pos)?;
+    (nearest != target).then_some(nearest)
 }

@@ -2,13 +2,13 @@
 
 use dispatcher::policy::Policy;
 use domain::city::{Charger, City, Outline, bounds_of};
-use domain::delivery::{DeliveryStatus, REASON_OUT_OF_AREA};
+use domain::delivery::{DeliveryStatus, REASON_NO_FLY_ZONE, REASON_OUT_OF_AREA};
 use domain::drone::{Drone, DroneStatus};
 use domain::geo::Point;
 use domain::keys;
 use domain::no_fly::{NoFly, NoFlyZone, Period};
 
-use crate::support::{World, autoscale, delivered, rules};
+use crate::support::{World, autoscale, delivered, in_flight, rules};
 
 const WEST: Point = Point::new(46.92, 7.40);
 const MIDDLE: Point = Point::new(46.92, 7.45);
@@ -33,6 +33,16 @@ fn move_to_bern(world: &mut World, chargers: &[(Point, u32)]) {
         no_fly: NoFly::default(),
     };
     world.zones = city.with_grid(2, 2).unwrap();
+    world.kv.set(keys::ZONES_CONFIG, &world.zones);
+}
+
+fn draw_over_the_middle(world: &mut World, period: Period) {
+    let corners = [(46.915, 7.44), (46.915, 7.46), (46.93, 7.45)];
+    let zone = NoFlyZone {
+        valid: vec![period],
+        ..NoFlyZone::new(corners.map(|(lat, lon)| Point::new(lat, lon)).into())
+    };
+    world.zones.no_fly = NoFly::new(vec![zone]).unwrap();
     world.kv.set(keys::ZONES_CONFIG, &world.zones);
 }
 
@@ -112,21 +122,54 @@ async fn a_drone_whose_charger_is_removed_flies_to_another() {
 async fn a_charger_is_closed_while_a_zone_covers_it() {
     let mut world = World::new(1, rules());
     move_to_bern(&mut world, &[(WEST, 0), (MIDDLE, 0)]);
-    let fair = NoFlyZone {
-        valid: vec![Period {
-            until: Some(world.now() + 3_600.0),
-            ..Period::default()
-        }],
-        ..NoFlyZone::new(
-            [(46.915, 7.44), (46.915, 7.46), (46.93, 7.45)]
-                .map(|(lat, lon)| Point::new(lat, lon))
-                .into(),
-        )
+    let for_an_hour = Period {
+        until: Some(world.now() + 3_600.0),
+        ..Period::default()
     };
-    world.zones.no_fly = NoFly::new(vec![fair]).unwrap();
-    world.kv.set(keys::ZONES_CONFIG, &world.zones);
+    draw_over_the_middle(&mut world, for_an_hour);
     put(&world, 1, Point::new(46.92, 7.435), 20.0);
     assert!(world.until(30.0, |world| world.drone(1).pos == WEST).await);
+}
+
+#[tokio::test]
+async fn a_drone_turns_to_another_charger_when_its_own_is_out_of_reach() {
+    let mut world = World::new(0, rules());
+    move_to_bern(&mut world, &[(WEST, 0), (EAST, 0)]);
+    let drone = Drone {
+        id: "mine".to_owned(),
+        ..Drone::new(1, &world.zones).moved(Point::new(46.92, 7.41), 12.0, false)
+    };
+    world.kv.set("drone:mine", &drone.charge(Some(EAST)).unwrap());
+    assert!(world.until(30.0, |world| world.fleet()[0].pos == WEST).await);
+}
+
+#[tokio::test]
+async fn an_idle_drone_leaves_before_a_zone_applies() {
+    let mut world = World::new(1, rules());
+    move_to_bern(&mut world, &[(WEST, 0)]);
+    let soon = Period {
+        from: Some(world.now() + 600.0),
+        ..Period::default()
+    };
+    draw_over_the_middle(&mut world, soon);
+    put(&world, 1, MIDDLE, 100.0);
+    assert!(world.until(30.0, |world| world.drone(1).pos == WEST).await);
+}
+
+#[tokio::test]
+async fn an_order_that_loses_its_drone_is_checked_against_the_new_zones() {
+    let mut world = World::new(2, rules());
+    world.km_per_step = 0.01;
+    move_to_bern(&mut world, &[(WEST, 0)]);
+    (1..=2).for_each(|number| put(&world, number, WEST, 100.0));
+    let id = world.order(MIDDLE, EAST, 1.0);
+    in_flight(&mut world, &id).await;
+    draw_over_the_middle(&mut world, Period::default());
+    world.until(12.0, |_| false).await;
+    world.edit_drone(1, |drone| drone.freeze_until = Some(f64::MAX));
+    let has_failed = |world: &World| world.status(&id) == DeliveryStatus::Failed;
+    assert!(world.until(120.0, has_failed).await, "{:?}", world.delivery(&id));
+    assert_eq!(world.delivery(&id).reason.as_deref(), Some(REASON_NO_FLY_ZONE));
 }
 
 #[tokio::test]

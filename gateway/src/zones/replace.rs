@@ -23,6 +23,8 @@ const RETRY_FOR: Duration = Duration::from_secs(15);
 /// The conditions of a request.
 pub(super) struct Change {
     pub(super) is_dry_run: bool,
+    /// Whether the new city takes nothing from the current one.
+    pub(super) is_reset: bool,
     /// For `If-Match`.
     pub(super) headers: HeaderMap,
 }
@@ -41,6 +43,10 @@ impl Zones {
             change.check(&base.snapshot)?;
             let (make, current) = (Arc::clone(&make), Arc::clone(&base.snapshot.city));
             let (city, result) = blocking(move || make(&current)).await??;
+            if !change.is_reset && city.bounds == base.snapshot.city.bounds {
+                // The area was kept, which must not be that of a mere placeholder.
+                base.snapshot.require_known().map_err(|error| api_error(&error))?;
+            }
             if change.is_dry_run {
                 return Ok(result);
             }

@@ -104,6 +104,7 @@ pub(crate) fn routes() -> [Route<Arc<App>>; 4] {
 async fn show(State(app): Shared, warnings: Warnings, headers: HeaderMap) -> Result<Response, ApiError> {
     let (current, body) = detached(async move {
         let current = app.zones.load().await.map_err(|error| api_error(&error))?;
+        current.snapshot.require_known().map_err(|error| api_error(&error))?;
         let body = current.body().await?;
         Ok((current, body))
     })
@@ -155,6 +156,7 @@ async fn set(
     };
     let change = Change {
         is_dry_run: query.dry_run,
+        is_reset: false,
         headers,
     };
     detached(async move { upload(&app.zones, &change, body, options).await.map(Json) }).await
@@ -198,6 +200,7 @@ async fn reset(
     warnings.reject_misspelt(&["dry_run"])?;
     let change = Change {
         is_dry_run: query.dry_run,
+        is_reset: true,
         headers,
     };
     detached(async move {

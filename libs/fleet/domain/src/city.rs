@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::chargers::MAX_CHARGER_SLOTS;
+use crate::class::DroneType;
 use crate::geo::{AT_CHARGE_DEG, Bounds, Point, lon_near};
 use crate::no_fly::NoFly;
 use crate::zones::{ZonesConfig, ZonesError};
@@ -223,6 +224,21 @@ impl ZonesConfig {
         self.chargers.get(index).map(|charger| charger.pos)
     }
 
+    /// Where drone `index` of a new fleet begins, counted from 0: at the open charge points in turn.
+    pub(crate) fn home_of(&self, index: usize) -> Option<Point> {
+        let classes = DroneType::ALL.len();
+        // A city's chargers may be out of each other's reach, so each class goes round all of them.
+        let turn = if self.chargers.is_empty() {
+            index
+        } else {
+            index / classes + index % classes
+        };
+        let all = self.charge_points();
+        let mut in_turn = all.clone().cycle().skip(turn.checked_rem(all.len())?).take(all.len());
+        let first = in_turn.clone().next();
+        in_turn.find(|charge| !self.no_fly.closes(*charge)).or(first)
+    }
+
     /// The length of the way from `from` to the charge point `charge`, kilometres. It is infinite if there is none, or while a no-fly zone
     /// covers that point.
     #[must_use]
@@ -359,6 +375,14 @@ pub(crate) mod tests {
         assert_eq!(city.nearest_charge(Point::new(46.9, 7.45)).unwrap().0, chargers[2].pos);
         assert_eq!([0, 1, 2].map(|index| city.slots_at(index, 5)), [2, 5, 0]);
         assert!(city.has_queues(0) && !bern(vec![]).unwrap().has_queues(0));
+    }
+
+    #[test]
+    fn each_charger_gets_drones_of_each_class() {
+        let city = bern([7.40, 7.42, 7.50].map(|lon| charger(46.92, lon, None)).into()).unwrap();
+        let fleet = (1..=9).map(|number| crate::drone::Drone::new(number, &city));
+        let pairs: std::collections::BTreeSet<_> = fleet.map(|drone| (drone.kind, drone.pos.lon.to_bits())).collect();
+        assert_eq!(pairs.len(), 9);
     }
 
     #[test]

@@ -226,8 +226,7 @@ impl Drone {
     pub fn new(number: u32, zones: &ZonesConfig) -> Self {
         let index = number.saturating_sub(1) as usize;
         let kind = DroneType::ALL[index % DroneType::ALL.len()];
-        let home = index.checked_rem(zones.charge_points().len());
-        let home = home.and_then(|home| zones.charge_point(home));
+        let home = zones.home_of(index);
         Self {
             id: format!("drone-{number}"),
             kind,
