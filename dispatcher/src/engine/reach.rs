@@ -12,6 +12,9 @@ use crate::rules::Rules;
 /// Seconds between two looks at the whole fleet. Meanwhile each single change is checked for reach.
 const REACH_EVERY_SEC: f64 = 1.0;
 
+/// Battery that a stranded drone must have to spare before it counts as free again, percent. Telemetry jitters.
+const UNSTRAND_MARGIN_PCT: f64 = 2.0;
+
 impl Engine {
     /// Marks and unmarks stranded drones, and redirects those whose charger is gone or out of reach.
     pub(super) async fn check_reach(&mut self) -> Result<(), KvError> {
@@ -35,7 +38,7 @@ impl Engine {
 
 fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) -> Option<DroneChange> {
     let is_free = !matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost);
-    let is_stranded = is_free && rules.energy.strands(drone, zones);
+    let is_stranded = is_free && is_stranded(drone, zones, rules);
     let (change, why) = match (drone.stranded, is_stranded) {
         (was, true) if !was || drone.is_sent_to_charge() => (Change::Strand, "it cannot reach any charger"),
         (true, false) => (Change::Unstrand, "it is no longer stranded"),
@@ -51,6 +54,14 @@ fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) -> Option<D
         change,
         why,
     })
+}
+
+fn is_stranded(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> bool {
+    if !drone.stranded {
+        return rules.energy.strands(drone, zones);
+    }
+    let lower = drone.moved(drone.pos, drone.battery - UNSTRAND_MARGIN_PCT, drone.at_charge);
+    rules.energy.strands(&lower, zones)
 }
 
 /// Whether an idle drone stands in a zone that does not apply yet. Once it does, the drone stays on the ground.
