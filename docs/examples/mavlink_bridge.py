@@ -158,6 +158,7 @@ class Bridge:
         # The confirmation that the crew is asked for, and the last one that it has given.
         self.due: dict[str, str] = {}
         self.given: dict[str, str] = {}
+        self.reached: Point | None = None
 
     def read_confirmations(self) -> None:
         for _ in sys.stdin:
@@ -186,17 +187,24 @@ class Bridge:
         response = self.report(pos, battery)
         goal = response["goal"]
         self.due = {goal["confirm"]: goal["delivery_id"]} if "confirm" in goal else {}
+        target = self.target(pos, goal)
         words = [goal["action"], goal.get("reason"), goal.get("delivery_id"), *response.get("warnings", [])]
         if self.due:
             words.append(f"press Enter once the parcel is {goal['confirm']}")
-        if goal["action"] == "charge" and goal["arrived"]:
+        if goal["action"] == "charge" and self.reached:
             words.append("land and charge" if response["may_charge"] else "wait for a slot")
         if not self.vehicle.is_guided():
             words.append("not steering until the vehicle is armed and in GUIDED")
-        # Once it has arrived, a target would only pull it back up to its cruising altitude.
-        ahead = [] if goal["arrived"] else goal["waypoints"]
-        target = next((point for point in ahead if distance_m(pos, point) > PASSED_M), None)
         return target, "; ".join(filter(None, words))
+
+    def target(self, pos: Point, goal: Any) -> Point | None:
+        """The next waypoint. `arrived` is too coarse to stop at: at a charger it is true from 55 m away."""
+        if not goal["arrived"] or goal["pos"] != self.reached:
+            is_there = goal["arrived"] and distance_m(pos, goal["pos"]) <= PASSED_M
+            self.reached = goal["pos"] if is_there else None
+        # Once it is there, a target would only pull it back up to its cruising altitude when it drifts.
+        ahead = [] if self.reached else goal["waypoints"]
+        return next((point for point in ahead if distance_m(pos, point) > PASSED_M), None)
 
 
 def distance_m(start: Point, end: Point) -> float:

@@ -38,6 +38,10 @@ class ScriptedVehicle:
         self.thread.join()
         self.link.close()
 
+    def stands_at(self, lat: float, lon: float) -> bool:
+        """Whether it was told to stop, within about 3 m of this place."""
+        return not self.target and math.dist(self.pos, (lat, lon)) < 0.00003
+
     def run(self) -> None:
         while not self.stopped.wait(TICK_SEC):
             while message := self.link.recv_msg():

@@ -1,6 +1,8 @@
 """docs/examples/mavlink_bridge.py, between a scripted vehicle and the real system."""
 
 from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any
 
 import pytest
 from conftest import Example
@@ -10,7 +12,7 @@ from small_system import WAIT_SEC, System
 
 SOUTH, NORTH, WEST, EAST = 41.8995, 41.9005, 12.501, 12.502
 SETTINGS = {"NO_FLY_ZONES": f"{SOUTH},{WEST} {SOUTH},{EAST} {NORTH},{EAST} {NORTH},{WEST}", "CHAOS": "1"}
-ORDER = {"origin": {"lat": 41.9, "lon": 12.5}, "destination": {"lat": 41.9, "lon": 12.503}, "weight": 1}
+ORDER: Any = {"origin": {"lat": 41.9, "lon": 12.5}, "destination": {"lat": 41.9, "lon": 12.503}, "weight": 1}
 
 
 @pytest.fixture
@@ -33,6 +35,8 @@ def test_it_delivers_around_a_zone_when_the_crew_confirms(
     for step, leg in (("loaded", "to_origin"), ("unloaded", "to_destination")):
         bridge.wait_for_line(f"press Enter once the parcel is {step}")
         assert system.call("GET", path)["leg"] == leg
+        goal = ORDER[leg.removeprefix("to_")]
+        assert wait_for(partial(vehicle.stands_at, goal["lat"], goal["lon"]), WAIT_SEC, 0.02)
         bridge.press_enter()
     assert wait_for(lambda: system.call("GET", path)["status"] == "delivered", WAIT_SEC)
 
