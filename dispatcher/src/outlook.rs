@@ -28,7 +28,9 @@ pub fn flying(order: &Delivery, drone: &Drone, now: f64, zones: &ZonesConfig, ru
         || zones.way_km(drone.pos, order.destination),
         |km| km + zones.way_km(order.origin, order.destination),
     );
-    if delivery_km.is_infinite() {
+    // A real drone holds while its goal is in a zone.
+    let holds = drone.self_reporting && order.target().is_some_and(|goal| zones.no_fly.zone_of(goal).is_some());
+    if holds || delivery_km.is_infinite() {
         return without_way();
     }
     Outlook {

@@ -10,6 +10,7 @@ use kv_client::{KvError, Swap, op};
 use super::Engine;
 use crate::advance;
 use crate::fleet::{Change, DroneChange};
+use crate::limits::OUTLOOK_EVERY_SEC;
 use crate::mirror::Stored;
 use crate::traces;
 
@@ -92,6 +93,27 @@ impl Engine {
             .map(|(next, events)| Transition { next, events })
             .collect();
         self.change_deliveries(steps).await.map(drop)
+    }
+
+    /// Fails orders that zones have cut off before a real drone picked them up. Unlike a simulated drone, it would hold for as long as the
+    /// zones apply. This searches routes, so it runs only as often as the outlooks are updated.
+    pub(super) async fn fail_cut_off(&mut self) -> Result<(), KvError> {
+        let now = self.now();
+        if !self.outlook_due.is_due(now, OUTLOOK_EVERY_SEC) || self.zones.no_fly.is_empty() {
+            return Ok(());
+        }
+        let cut_off = self.mirror.flights().filter(|(order, drone)| {
+            drone.self_reporting && order.record.picked_up_at.is_none() && is_cut_off(&order.record, &self.zones)
+        });
+        let failed = cut_off.filter_map(|(order, _)| order.record.fail(REASON_NO_FLY_ZONE, now).ok());
+        let events = vec![DeliveryEvent::DeliveryFailed];
+        let failed = failed
+            .map(|next| Transition {
+                next,
+                events: events.clone(),
+            })
+            .collect();
+        self.change_deliveries(failed).await.map(drop)
     }
 
     /// Marks drones as lost that have been silent for too long, and takes their orders from them. Lost drones that report again return to

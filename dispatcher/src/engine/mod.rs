@@ -176,6 +176,7 @@ impl Engine {
             return Ok(RoundReport { again: true });
         }
         self.advance().await?;
+        self.fail_cut_off().await?;
         self.lose_silent().await?;
         self.reconcile().await?;
         self.check_reach().await?;

@@ -3,7 +3,8 @@
 use domain::chargers;
 use domain::delivery::{Delivery, Leg};
 use domain::drone::{Drone, DroneStatus};
-use domain::geo::Point;
+use domain::geo::{Plane, Point};
+use domain::no_fly::CLEARANCE_KM;
 use domain::parcel::ParcelState;
 use domain::zones::ZonesConfig;
 use schemars::JsonSchema;
@@ -95,7 +96,12 @@ impl Goal {
             }),
             DroneStatus::Idle | DroneStatus::Inactive | DroneStatus::Lost => None,
         };
-        task.unwrap_or(Self::STAY).routed(drone.pos, zones)
+        let mut goal = task.unwrap_or(Self::STAY).routed(drone.pos, zones);
+        // A drone at a charger or at its task is probably on the ground.
+        if goal.waypoints.is_empty() && !goal.arrived && !drone.at_charge {
+            goal.waypoints.extend(exit(drone.pos, zones));
+        }
+        goal
     }
 
     fn of_order(drone: &Drone, order: &Delivery, arrive_eps_km: f64) -> Option<Self> {
@@ -131,4 +137,15 @@ impl Goal {
             ..self
         }
     }
+}
+
+/// Where a drone at `pos` leaves the zone that it is in: beyond the nearest edge if there is room, so that it does not hover on it.
+fn exit(pos: Point, zones: &ZonesConfig) -> Option<Point> {
+    zones.no_fly.zone_of(pos)?;
+    let (edge, plane) = (zones.no_fly.nearest_outside(pos), Plane::around(pos));
+    let ((x, y), (edge_x, edge_y)) = (plane.km(pos), plane.km(edge));
+    let scale = CLEARANCE_KM / (edge_x - x).hypot(edge_y - y);
+    let beyond = plane.point((edge_x + (edge_x - x) * scale, edge_y + (edge_y - y) * scale));
+    let is_clear = beyond.is_on_globe() && zones.no_fly.zone_of(beyond).is_none();
+    Some(if is_clear { beyond } else { edge })
 }

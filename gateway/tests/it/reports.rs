@@ -245,6 +245,18 @@ async fn waypoints_avoid_the_zones_in_force_and_an_unreachable_goal_holds() {
             json!(["hold", reason, []])
         );
     }
+
+    let (_, city) = goal_with(json!({"vertices": cover})).await;
+    let inside = Point::new(ORIGIN.lat + 0.003, ORIGIN.lon);
+    for (id, action) in [("a", "hold"), ("idle", "stay")] {
+        let goal = &report(&world, id, inside, json!({})).await["goal"];
+        let [exit]: [Point; 1] = serde_json::from_value(goal["waypoints"].clone()).unwrap();
+        assert_eq!(goal["action"], action);
+        assert!(
+            city.no_fly.zone_of(exit).is_none() && exit.distance_km(inside) < 0.13,
+            "{goal}"
+        );
+    }
 }
 
 #[tokio::test]
