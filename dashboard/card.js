@@ -2,7 +2,7 @@
 
 import { button, el, setBadge } from "/dashboard/dom.js";
 import { clock, expected, reason, waitsFor } from "/dashboard/format.js";
-import { number, statusName, t } from "/dashboard/i18n.js";
+import { language, number, statusName, t } from "/dashboard/i18n.js";
 import { termFacts } from "/dashboard/order-terms.js";
 
 export class CardBody {
@@ -15,7 +15,7 @@ export class CardBody {
   fill(parts) {
     const { root } = this;
     const focused = root.contains(document.activeElement) ? document.activeElement.dataset.key : null;
-    const keys = parts.map((part) => JSON.stringify(part));
+    const keys = parts.map((part) => language() + JSON.stringify(part));
     while (root.children.length > parts.length) root.lastElementChild.remove();
     parts.forEach((part, index) => {
       if (!root.children[index]) root.append(this.make(part));

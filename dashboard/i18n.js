@@ -44,7 +44,7 @@ const WORDS = {
   "type.heavy": ["heavy", "pesante"],
   "orders.filter": ["orders", "ordini"],
   "status.idle": ["idle", "libero"],
-  "status.busy": ["busy", "in servizio"],
+  "status.busy": ["busy", "occupato"],
   "status.charging": ["charging", "in carica"],
   "status.retiring": ["retiring", "in rientro"],
   "status.inactive": ["inactive", "inattivo"],

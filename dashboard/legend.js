@@ -11,7 +11,7 @@ addWords({
   "legend.battery": ["battery left", "batteria rimasta"],
   "legend.low": ["battery at 30 % or less", "batteria al 30 % o meno"],
   "legend.heading": ["trail and heading", "scia e direzione"],
-  "legend.number": ["number of a busy drone", "numero di un drone in servizio"],
+  "legend.number": ["number of a busy drone", "numero di un drone occupato"],
   "legend.chosen": ["selected", "selezionato"],
   "legend.parked": ["so many stand here", "tanti sono fermi qui"],
   "legend.waiting": ["waits for a drone", "attende un drone"],
