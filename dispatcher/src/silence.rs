@@ -14,6 +14,7 @@
 use std::collections::HashMap;
 
 use domain::drone::{Drone, DroneStatus, HEARTBEAT_SEC, Sign};
+use domain::geo::Point;
 
 use crate::fleet::{Change, DroneChange};
 
@@ -90,6 +91,12 @@ impl Silence {
             heard.is_new = false;
             heard.at_sec = self.clock_sec;
         }
+    }
+
+    /// The last valid position of the drone `id`, if it is lost.
+    #[must_use]
+    pub fn lost_at(&self, id: &str) -> Option<Point> {
+        Some(self.heard.get(id).filter(|heard| heard.was_lost)?.sign?.pos)
     }
 
     /// Whether the drone `id` has been silent for at least `limit_sec`.

@@ -218,6 +218,8 @@ impl Engine {
         };
         let releases = ended.iter().filter_map(release).collect();
         self.change_drones(releases).await?;
+        let lost_parcels = ended.iter().filter_map(|order| self.lost_parcel(order));
+        self.store_alerts(lost_parcels.collect()).await?;
         let ops = ended
             .iter()
             .map(|delivery| op::delete(keys::open(&delivery.id)))

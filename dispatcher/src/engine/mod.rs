@@ -47,6 +47,7 @@ use crate::traces::Traces;
 mod assign;
 mod deliveries;
 mod invalid_drones;
+mod lost_parcels;
 mod outlooks;
 mod reach;
 mod reconcile;

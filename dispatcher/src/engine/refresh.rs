@@ -194,13 +194,14 @@ impl Engine {
         let results = self
             .batch(ids.iter().map(|id| op::get(keys::delivery(id))).collect())
             .await?;
-        let (mut absent, mut ended) = (Vec::new(), Vec::new());
+        let (mut absent, mut ended, mut lost_parcels) = (Vec::new(), Vec::new(), Vec::new());
         for (id, result) in ids.iter().zip(results) {
             match result {
                 OpResult::Got(Some(found)) => match parse::<Delivery>(found) {
                     Ok(stored) if stored.record.id == *id => {
                         if !stored.record.status.is_open() {
                             ended.push(id.clone());
+                            lost_parcels.extend(self.lost_parcel(&stored.record));
                         }
                         self.mirror.put_order(stored, now);
                     }
@@ -222,6 +223,7 @@ impl Engine {
                 _ => drop(self.reread.insert(id.clone())),
             }
         }
+        self.store_alerts(lost_parcels).await?;
         Ok((absent, ended))
     }
 

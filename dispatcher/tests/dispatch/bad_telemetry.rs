@@ -84,6 +84,9 @@ async fn lasting_bad_telemetry_loses_the_drone_until_it_reports_validly() {
                 Leg::ToDestination => assert_eq!(order.reason.as_deref(), Some(REASON_DRONE_LOST), "{record}"),
             }
             if record.is_object() && record["status"] != "flying" {
+                let alert = world.kv.value(&domain::keys::open_alert("parcel_lost", &id));
+                let last_valid = (leg == Leg::ToDestination).then_some(&valid["pos"]);
+                assert_eq!(alert.as_ref().map(|alert| &alert["position"]), last_valid);
                 assert_eq!(record["status"], "lost");
                 (valid["status"], valid["current_delivery"]) = (json!("lost"), json!(null));
                 valid["seen_at"] = json!(world.now());

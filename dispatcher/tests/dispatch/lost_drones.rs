@@ -3,6 +3,7 @@
 use clap::ValueEnum;
 use dispatcher::policy::Policy;
 use dispatcher::rules::Rules;
+use domain::alert::Alert;
 use domain::delivery::{DeliveryStatus, Leg, REASON_DRONE_LOST};
 use domain::drone::DroneStatus;
 
@@ -38,6 +39,7 @@ async fn lost_on_the_way(policy: Policy, loaded: bool, crash: Option<(usize, Cra
     let name = world.delivery(&id).drone_id.unwrap();
     let lost = domain::drone::number_of(&name).unwrap();
     silence(&world, lost, 400.0);
+    let last_seen = world.drone(lost).pos;
     world.until(29.4, |_| false).await;
     assert!(!is_lost(&world, lost), "too soon");
     let (at, mode) = crash.unwrap_or((usize::MAX, CrashMode::Before));
@@ -64,6 +66,13 @@ async fn lost_on_the_way(policy: Policy, loaded: bool, crash: Option<(usize, Cra
     }
     world.until(5.0, |_| false).await;
     world.check_at_rest();
+    let alerts = world.kv.keys(domain::keys::ALERT_PREFIX);
+    let written = world.kv.writes(domain::keys::ALERT_PREFIX);
+    assert_eq!((alerts.len(), written), (loaded.into(), loaded.into()), "{crash:?}");
+    if loaded && crash.is_none() {
+        let alert: Alert = serde_json::from_value(world.kv.value(&alerts[0]).unwrap()).unwrap();
+        assert_eq!((alert.delivery_id, alert.position), (Some(id), Some(last_seen)));
+    }
     ops
 }
 

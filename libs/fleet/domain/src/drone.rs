@@ -152,6 +152,11 @@ pub struct Drone {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
     pub seen_at: Option<f64>,
+    /// The time by which the writer of `seen_at` will report again, for this or another drone, on the same clock. It lets a silent fleet
+    /// be noticed sooner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub next_report_at: Option<f64>,
     /// Whatever else the record holds: kept, so that merging never loses a foreign field.
     #[serde(flatten)]
     pub extra: Map<String, Value>,
@@ -160,7 +165,8 @@ pub struct Drone {
 /// The fields that only the drone's simulator or autopilot writes. As long as they stay the same, the drone is silent.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Sign {
-    pos: Point,
+    /// Where it was.
+    pub pos: Point,
     battery: f64,
     at_charge: bool,
     seen_at: Option<f64>,
@@ -250,6 +256,7 @@ impl Drone {
             charge_since: None,
             charge_queue: None,
             seen_at: None,
+            next_report_at: None,
             extra: Map::new(),
         }
     }

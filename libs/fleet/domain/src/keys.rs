@@ -61,6 +61,18 @@ pub const DUE_PREFIX: &str = "index:due:";
 /// Key of how far the gateways have checked the index keys. It sorts before them, so a backup has all that it vouches for.
 pub const ORDER_INDEX_PROGRESS: &str = "gateway:index_progress";
 
+/// Prefix of all stored alerts ([`crate::alert::Alert`]).
+pub const ALERT_PREFIX: &str = "alert:";
+
+/// Prefix of the alerts that last, or have only just ended.
+pub const OPEN_ALERT_PREFIX: &str = "alert:open:";
+
+/// Prefix of the alerts that have ended. They expire.
+pub const ENDED_ALERT_PREFIX: &str = "alert:ended:";
+
+/// Name of the lock that a gateway holds while it raises and ends alerts.
+pub const ALERTS_LOCK: &str = "alert:lock";
+
 /// Default of `DELIVERY_REQ_QUEUE`: gateway → dispatcher, work queue.
 pub const DELIVERY_REQ_QUEUE: &str = "delivery_requests";
 
@@ -116,6 +128,18 @@ pub fn due(unix_sec: f64, id: &str) -> String {
 #[must_use]
 pub fn indexed_id(key: &str) -> Option<&str> {
     key.strip_prefix(ORDER_INDEX_PREFIX)?.rsplit(':').next()
+}
+
+/// Key of the alert of this kind about `subject`, while it lasts.
+#[must_use]
+pub fn open_alert(kind: &str, subject: &str) -> String {
+    format!("{OPEN_ALERT_PREFIX}{kind}:{subject}")
+}
+
+/// Key of the ended alert `id`.
+#[must_use]
+pub fn ended_alert(id: &str) -> String {
+    format!("{ENDED_ALERT_PREFIX}{id}")
 }
 
 /// Name of the lock taken while a delivery is being assigned or cancelled.

@@ -8,6 +8,7 @@
 //!
 //! The doc comments of types that derive `JsonSchema` are the descriptions in `docs/openapi.json`.
 
+pub mod alert;
 pub mod chargers;
 pub mod city;
 mod class;

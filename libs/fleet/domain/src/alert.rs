@@ -1,0 +1,282 @@
+//! Alerts: what an operator must know of now.
+//!
+//! An alert about drones or a parcel is a record in the KV. While it lasts, its key is [`keys::open_alert`] of its subject, so a subject
+//! has one alert however many programs notice it. It ends by a compare-and-swap that sets `ended_at`, and then moves to
+//! [`keys::ended_alert`]. The other kinds are computed on request and never stored, because the KV itself may be what fails.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::{Delivery, DeliveryStatus, REASON_DRONE_LOST};
+use crate::geo::Point;
+use crate::keys;
+
+/// How long an ended alert stays in the KV.
+pub const KEEP_ENDED: Duration = Duration::from_hours(30 * 24);
+
+/// What an alert is about, the gravest first. Later releases may add kinds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AlertKind {
+    /// The KV does not respond or has no quorum, so orders are rejected.
+    KvUnavailable,
+    /// No dispatcher runs, so orders wait.
+    NoDispatcher,
+    /// No drone reports, although some should.
+    FleetSilent,
+    /// A drone's position lies in a no-fly zone that applies now.
+    DroneInNoFlyZone,
+    /// A drone was lost with a parcel on board. It lasts until somebody acknowledges it.
+    ParcelLost,
+    /// A drone has the status `lost`.
+    DroneLost,
+    /// A drone's battery reaches no charger.
+    DroneStranded,
+    /// An operator has taken the whole fleet out of service.
+    FleetStopped,
+    /// The stored city cannot be used, so the last good one applies.
+    CityUnusable,
+    /// A service level objective for orders is not met.
+    PromiseBroken,
+}
+
+impl AlertKind {
+    /// All kinds, the gravest first.
+    pub const ALL: [Self; 10] = [
+        Self::KvUnavailable,
+        Self::NoDispatcher,
+        Self::FleetSilent,
+        Self::DroneInNoFlyZone,
+        Self::ParcelLost,
+        Self::DroneLost,
+        Self::DroneStranded,
+        Self::FleetStopped,
+        Self::CityUnusable,
+        Self::PromiseBroken,
+    ];
+
+    /// The name in JSON.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::KvUnavailable => "kv_unavailable",
+            Self::NoDispatcher => "no_dispatcher",
+            Self::FleetSilent => "fleet_silent",
+            Self::DroneInNoFlyZone => "drone_in_no_fly_zone",
+            Self::ParcelLost => "parcel_lost",
+            Self::DroneLost => "drone_lost",
+            Self::DroneStranded => "drone_stranded",
+            Self::FleetStopped => "fleet_stopped",
+            Self::CityUnusable => "city_unusable",
+            Self::PromiseBroken => "promise_broken",
+        }
+    }
+}
+
+/// Identifies one occurrence of an alert.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+#[schemars(inline)]
+pub struct AlertId(#[schemars(length(max = 200))] pub String);
+
+impl fmt::Display for AlertId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(formatter)
+    }
+}
+
+/// Something that an operator must know of.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Alert {
+    /// For a lost parcel the order's id, for other alerts about drones a UUID, and otherwise the kind.
+    pub id: AlertId,
+    /// What it is about.
+    pub kind: AlertKind,
+    /// What is wrong, as an English sentence.
+    pub message: String,
+    /// When it began, Unix seconds; absent if that is not recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub since: Option<f64>,
+    /// When it ended or was acknowledged, Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub ended_at: Option<f64>,
+    /// Who acknowledged it, and when.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Acknowledgement")]
+    pub acknowledged: Option<Acknowledgement>,
+    /// The drone concerned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub drone_id: Option<String>,
+    /// The order whose parcel is lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub delivery_id: Option<String>,
+    /// That order's `reference`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub reference: Option<String>,
+    /// The drone's last known position when the alert began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Point")]
+    pub position: Option<Point>,
+    /// When the drone, or any drone of a silent fleet, had last reported, Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub reported_at: Option<f64>,
+    /// The name of the no-fly zone, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub no_fly_zone: Option<String>,
+    /// The cause: a drone's invalid telemetry, the operator's reason, the city's problem, or the names of objectives.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub detail: Option<String>,
+}
+
+/// An operator's confirmation that a lost parcel is being dealt with.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Acknowledgement {
+    /// The name of the operator's key; `default` without `SECURE=1`.
+    pub by: String,
+    /// When, Unix seconds.
+    pub at: f64,
+}
+
+impl Alert {
+    /// An alert without further fields, whose id is its kind.
+    #[must_use]
+    pub fn new(kind: AlertKind, message: impl Into<String>) -> Self {
+        Self {
+            id: AlertId(kind.name().to_owned()),
+            kind,
+            message: message.into(),
+            since: None,
+            ended_at: None,
+            acknowledged: None,
+            drone_id: None,
+            delivery_id: None,
+            reference: None,
+            position: None,
+            reported_at: None,
+            no_fly_zone: None,
+            detail: None,
+        }
+    }
+
+    /// The alert for an order that failed because its drone was lost, last seen at `position`. `None` for any other order.
+    #[must_use]
+    pub fn of_lost_parcel(order: &Delivery, position: Option<Point>) -> Option<Self> {
+        if order.status != DeliveryStatus::Failed || order.reason.as_deref() != Some(REASON_DRONE_LOST) {
+            return None;
+        }
+        let drone = order.drone_id.as_deref().unwrap_or("its drone");
+        let place = position.map(|at| format!(", last seen at {:.5}, {:.5}", at.lat, at.lon));
+        let (id, place) = (&order.id, place.unwrap_or_default());
+        let reference = order.extra.get("reference").and_then(|text| text.as_str());
+        Some(Self {
+            id: AlertId(id.clone()),
+            since: order.failed_at,
+            drone_id: order.drone_id.clone(),
+            delivery_id: Some(id.clone()),
+            reference: reference.map(str::to_owned),
+            position,
+            ..Self::new(
+                AlertKind::ParcelLost,
+                format!("The parcel of order {id} was lost with {drone}{place}."),
+            )
+        })
+    }
+
+    /// The alert after it has ended at `now` (Unix seconds).
+    #[must_use]
+    pub fn ended(self, now: f64) -> Self {
+        // Clocks of machines differ, and receivers order events by their times.
+        let ended_at = Some(self.since.map_or(now, |since| since.max(now)));
+        Self { ended_at, ..self }
+    }
+
+    /// The alert after the operator `by` has acknowledged it at `now` (Unix seconds).
+    #[must_use]
+    pub fn acknowledged_by(self, by: &str, now: f64) -> Self {
+        let by = by.to_owned();
+        Self {
+            acknowledged: Some(Acknowledgement { by, at: now }),
+            ..self.ended(now)
+        }
+    }
+}
+
+/// The key of a lost parcel's alert until it is acknowledged.
+#[must_use]
+pub fn lost_parcel_key(id: &AlertId) -> String {
+    keys::open_alert(AlertKind::ParcelLost.name(), &id.0)
+}
+
+/// Alerts: the gravest kind first, and the newest first within a kind.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct AlertList {
+    /// The number of alerts, including those that `items` leaves out.
+    pub count: usize,
+    /// That number by kind; kinds without an alert are absent.
+    #[schemars(with = "BTreeMap<String, usize>")]
+    pub counts: BTreeMap<AlertKind, usize>,
+    /// Up to `limit` alerts of each kind.
+    pub items: Vec<Alert>,
+    /// Present if there are more alerts than were read, so that the counts are too low.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub truncated: bool,
+}
+
+impl AlertList {
+    /// Counts `alerts`, and keeps the newest `limit` of each kind.
+    #[must_use]
+    pub fn new<'a>(alerts: impl IntoIterator<Item = &'a Alert>, limit: usize, truncated: bool) -> Self {
+        let mut alerts: Vec<&Alert> = alerts.into_iter().collect();
+        alerts.sort_by(|a, b| {
+            let newer_first = b.since.unwrap_or(0.0).total_cmp(&a.since.unwrap_or(0.0));
+            a.kind.cmp(&b.kind).then(newer_first).then_with(|| a.id.cmp(&b.id))
+        });
+        let of_kinds = alerts.chunk_by(|a, b| a.kind == b.kind);
+        let shown = of_kinds.clone().flat_map(|same| same.iter().take(limit));
+        Self {
+            count: alerts.len(),
+            counts: of_kinds.map(|same| (same[0].kind, same.len())).collect(),
+            items: shown.map(|alert| (*alert).clone()).collect(),
+            truncated,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_those_of_json() {
+        assert!(AlertKind::ALL.is_sorted());
+        for kind in AlertKind::ALL {
+            assert_eq!(serde_json::to_value(kind).unwrap(), kind.name());
+        }
+    }
+
+    #[test]
+    fn many_of_one_kind_hide_no_other() {
+        let at = |kind, since: u32| Alert {
+            since: Some(since.into()),
+            ..Alert::new(kind, "")
+        };
+        let mut alerts: Vec<_> = (0..1_000).map(|since| at(AlertKind::DroneLost, since)).collect();
+        alerts.extend([at(AlertKind::CityUnusable, 5), at(AlertKind::FleetSilent, 1)]);
+        let list = AlertList::new(&alerts, 2, false);
+        let shown: Vec<_> = list.items.iter().map(|alert| alert.since.unwrap()).collect();
+        assert_eq!(shown, [1.0, 999.0, 998.0, 5.0]);
+        assert_eq!((list.count, list.counts[&AlertKind::DroneLost]), (1_002, 1_000));
+    }
+}
