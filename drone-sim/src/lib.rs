@@ -51,6 +51,7 @@ pub mod flights;
 pub mod legs;
 mod metrics;
 pub mod motion;
+mod pulse;
 pub mod shard;
 pub mod simulator;
 pub mod slots;
@@ -168,6 +169,7 @@ impl Ticker {
         let (telemetry, metrics) = (Arc::clone(&self.telemetry), self.metrics.clone());
         let mut simulator = Simulator::new(kv, part, flight, zones, telemetry, metrics, self.clock.now())
             .following(city)
+            .with_pulse()
             .traced(self.tracer.clone());
         let tick = self.config.tick();
         let mut backoff = Backoff::default();

@@ -35,6 +35,7 @@ use crate::flights::Flights;
 use crate::legs::Legs;
 use crate::metrics::FleetMetrics;
 use crate::motion::{self, Flight};
+use crate::pulse::Pulse;
 use crate::shard::Part;
 use crate::slots::Slots;
 use crate::telemetry::Telemetry;
@@ -89,6 +90,7 @@ pub struct Simulator {
     places: BTreeMap<String, Place>,
     /// Set when charging slots are shared with other processes.
     slots: Option<Slots>,
+    pulse: Option<Pulse>,
     unreadable: BTreeSet<String>,
     telemetry: Arc<Telemetry>,
     metrics: FleetMetrics,
@@ -136,6 +138,7 @@ impl Simulator {
             flights: Flights::default(),
             tracks: BTreeMap::new(),
             places: BTreeMap::new(),
+            pulse: None,
             unreadable: BTreeSet::new(),
             telemetry,
             metrics,
@@ -154,6 +157,15 @@ impl Simulator {
     pub fn traced(self, tracer: Tracer) -> Self {
         Self {
             flights: Flights::new(tracer),
+            ..self
+        }
+    }
+
+    /// The same, reporting for some drone every few seconds even while all stand.
+    #[must_use]
+    pub fn with_pulse(self) -> Self {
+        Self {
+            pulse: Some(Pulse::new(self.flight.tick_sec)),
             ..self
         }
     }
@@ -198,6 +210,7 @@ impl Simulator {
             self.flights.follow(drones, &self.zones, |drone| self.legs.way(drone));
         }
 
+        let early = self.early_report(&fleet, now);
         let mut steps = Vec::new();
         for found in fleet.into_values() {
             let ticks = self.due_ticks(&found.value.id, now);
@@ -206,6 +219,7 @@ impl Simulator {
                 None => steps.extend(self.unmoved(found, now)),
             }
         }
+        steps.extend(early.filter(|_| steps.is_empty()));
         for _ in 0..MERGE_ROUNDS {
             if steps.is_empty() {
                 break;
@@ -303,7 +317,7 @@ impl Simulator {
         let target = motion::target(drone, self.legs.target(drone), &self.zones);
         let next = self.flight.step(&placed, target, &self.zones, ticks, now.unix_sec);
         let next = next.unwrap_or(placed);
-        (next != *drone).then(|| with_seen_at(next, now))
+        (next != *drone).then(|| self.stamped(next, now))
     }
 
     /// Counts the drones that charge, wait for a slot, or are on their way.
@@ -364,6 +378,9 @@ impl Simulator {
         if let Swap::Done(version) = swap {
             report.written += 1;
             self.metrics.writes.inc();
+            if let Some(pulse) = &mut self.pulse {
+                pulse.note_write(now);
+            }
             self.note_slot(step, now);
             self.note_empty(step);
             let track = self.track(&step.to.id);
@@ -417,7 +434,7 @@ impl Simulator {
             |published_sec| Some(now.steady_sec - published_sec),
         );
         if silent_sec.is_some_and(|silent_sec| silent_sec >= repeat_sec) {
-            let to = with_seen_at(drone.clone(), now);
+            let to = self.stamped(drone.clone(), now);
             return Some(Step { from: found, to });
         }
         if new_order || published_sec.is_none() {
@@ -457,13 +474,24 @@ impl Simulator {
     fn track(&mut self, id: &str) -> &mut Track {
         self.tracks.entry(id.to_owned()).or_default()
     }
-}
 
-/// The record as it is written at `now`.
-fn with_seen_at(drone: Drone, now: Now) -> Drone {
-    Drone {
-        seen_at: Some(now.unix_sec),
-        ..drone
+    /// The report that the pulse asks for, if one is due.
+    fn early_report(&self, fleet: &BTreeMap<String, Versioned<Drone>>, now: Now) -> Option<Step> {
+        let drones = fleet.values().map(|found| &found.value);
+        let drone = self.pulse.as_ref()?.choose(drones, now)?;
+        Some(Step {
+            from: fleet.get(&drone.id)?.clone(),
+            to: self.stamped(drone.clone(), now),
+        })
+    }
+
+    /// The record as it is written at `now`.
+    fn stamped(&self, drone: Drone, now: Now) -> Drone {
+        Drone {
+            seen_at: Some(now.unix_sec),
+            next_report_at: self.pulse.as_ref().map(|pulse| pulse.next_report_at(now)),
+            ..drone
+        }
     }
 }
 

@@ -374,6 +374,23 @@ async fn who_stands_gives_signs_of_life_and_who_is_frozen_does_not() {
 }
 
 #[tokio::test]
+async fn a_standing_fleet_keeps_its_announcements_with_one_write_each() {
+    let parked = Drone {
+        status: DroneStatus::Inactive,
+        ..Drone::new(1, &zones())
+    };
+    let mut world = World::with(&[parked, Drone::new(2, &zones()), Drone::new(3, &zones())]).await;
+    world.simulator = world.simulator.with_pulse();
+    let mut written = 0;
+    for _ in 0..90 {
+        written += world.tick().await.written;
+        let announced = [2, 3].map(|number| world.drone(number).next_report_at);
+        assert!(announced.into_iter().flatten().any(|at| at > world.now.unix_sec));
+    }
+    assert_eq!((written, world.drone(1).seen_at), (5, None));
+}
+
+#[tokio::test]
 async fn charging_fills_up_and_stops() {
     let zones = zones();
     let low = Drone {
