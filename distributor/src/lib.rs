@@ -14,15 +14,17 @@
 //! - `model`: the rules, without I/O
 //! - `store`: all SQL
 //! - `operations`: what one transaction does, such as accepting a submission; `channels`: the protocols
-//! - the background work: `worker` runs the jobs of `delivery`, `health` and `reporting`; `orders` turns changes in the KV into
-//!   events; `stream` numbers events for live readers; `retention` deletes old rows
+//! - the background work: `worker` runs the jobs of `delivery`, `health` and `reporting`; `orders` and `alerts` turn the changes
+//!   that `follow` reads from the KV into events; `stream` numbers events for live readers; `retention` deletes old rows
 //! - `api`: the HTTP routes
 //! - `run`: start-up
 
+mod alerts;
 mod api;
 mod channels;
 mod config;
 mod delivery;
+mod follow;
 mod health;
 mod key_file;
 mod model;

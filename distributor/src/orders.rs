@@ -17,25 +17,18 @@ use domain::delivery::{DeliveryStatus, HistoryEntry};
 use domain::keys::{self, DELIVERY_PREFIX};
 use error::{Error, Result};
 use kv_api::RawValue;
-use kv_client::{Change, Kv, WatchEvent};
 use lru::LruCache;
 use serde::Deserialize;
 use service::auth::tenant_of;
-use service::{Heartbeat, Shutdown};
 use tokio::sync::{Mutex, watch};
 
+use crate::follow::{Follower, PAGE, Source, TRANSACTION_TIME};
 use crate::model::event::Event;
 use crate::model::order::{LOOK_BACK, Progress, event_of, key_of_time, name_of, timestamp};
+use crate::operations::Context;
 use crate::operations::routing::Router;
-use crate::operations::{Context, Storage};
 use crate::store::orders;
 
-/// Orders read at a time.
-const PAGE: usize = 500;
-/// After this time a transaction leaves the remaining orders to the next one, so that other writes get their turn.
-const TRANSACTION_TIME: Duration = Duration::from_secs(1);
-/// Pause after an error.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Orders whose last entry is remembered, so that a change without a new entry costs no transaction.
 const REMEMBERED: NonZeroUsize = NonZeroUsize::new(10_000).unwrap();
 
@@ -57,104 +50,53 @@ struct Changed {
     record: Box<RawValue>,
 }
 
-/// The last entry of each order that was processed lately.
-type Seen = LruCache<String, String>;
-
-/// Follows the orders while somebody subscribes.
+/// The orders as a source of events.
+#[derive(Debug)]
 pub(crate) struct OrderEvents {
-    pub(crate) kv: Kv,
-    pub(crate) storage: Storage,
-    /// Whether anybody wants events.
-    pub(crate) subscribed: watch::Receiver<bool>,
-    /// Whether the database has room. Without it, events wait in the KV.
-    pub(crate) room: watch::Receiver<bool>,
+    /// The last entry of each order that was processed lately.
+    seen: LruCache<String, String>,
 }
 
-impl OrderEvents {
-    /// Follows the orders until the stop.
-    pub(crate) async fn run(mut self, beat: Heartbeat, shutdown: Shutdown) {
-        beat.ok();
-        loop {
-            tokio::select! {
-                changed = self.subscribed.wait_for(|subscribed| *subscribed) => if changed.is_err() { return },
-                () = shutdown.stopped() => return,
-            }
-            tokio::select! {
-                () = self.follow(&beat) => {}
-                () = nobody(self.subscribed.clone()) => {}
-                () = shutdown.stopped() => return,
-            }
+impl Default for OrderEvents {
+    fn default() -> Self {
+        Self {
+            seen: LruCache::new(REMEMBERED),
         }
     }
+}
 
-    /// Follows the orders for ever.
-    async fn follow(&self, beat: &Heartbeat) {
-        let mut feed = self.kv.watch(DELIVERY_PREFIX);
-        let mut seen = LruCache::new(REMEMBERED);
-        let mut is_complete = false;
-        loop {
-            let event = match feed.next().await {
-                Ok(event) => event,
-                Err(error) => {
-                    beat.failed(error);
-                    continue;
-                }
-            };
-            is_complete &= !matches!(event, WatchEvent::Gap { .. });
-            // The orders are read after the feed has begun, so no change is missed in between.
-            while !is_complete {
-                match self.read_all(&mut seen).await {
-                    Ok(()) => is_complete = true,
-                    Err(error) => {
-                        beat.failed(error);
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                    }
-                }
-            }
-            if let WatchEvent::Change(Change {
-                key,
-                value: Some(value),
-                ..
-            }) = event
-            {
-                while let Err(error) = self.process(&mut seen, vec![(key.clone(), value.clone())]).await {
-                    beat.failed(error);
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-            }
-            beat.ok();
-        }
-    }
+impl Source for OrderEvents {
+    const PREFIX: &'static str = DELIVERY_PREFIX;
 
     /// Reads all orders that may have new entries: those of the last day, and those that were open.
-    async fn read_all(&self, seen: &mut Seen) -> Result<()> {
-        let db = &self.storage.store.db;
+    async fn read_all(&mut self, follower: &Follower) -> Result<()> {
+        let Follower { kv, storage, .. } = follower;
+        let db = &storage.store.db;
         let last = db.read(orders::last_step_at).await?;
-        let now = self.storage.clock.timestamp();
+        let now = storage.clock.timestamp();
         let oldest = key_of_time(last.map_or(now, |at| at.min(now)) - LOOK_BACK);
         let mut after = Some(oldest.clone());
         while let Some(from) = after.take() {
-            let page = self.kv.scan(DELIVERY_PREFIX, Some(&from), PAGE, false).await;
+            let page = kv.scan(DELIVERY_PREFIX, Some(&from), PAGE, false).await;
             let page = page.map_err(Error::internal)?;
             after.clone_from(&page.next);
             let records = page.into_good().map(|item| (item.key, item.value)).collect();
-            self.process(seen, records).await?;
+            self.process(follower, records).await?;
         }
         for id in db.read(orders::open).await? {
             let key = keys::delivery(&id);
             if key >= oldest {
                 continue;
             }
-            match self.kv.get(&key).await.map_err(Error::internal)? {
-                Some(found) => self.process(seen, vec![(key, found.value)]).await?,
+            match kv.get(&key).await.map_err(Error::internal)? {
+                Some(found) => self.process(follower, vec![(key, found.value)]).await?,
                 None => db.write(move |tx| orders::delete(tx, &id)).await?,
             }
         }
         Ok(())
     }
 
-    /// Creates the events of those records, given with their keys, that have new entries.
-    async fn process(&self, seen: &mut Seen, records: Vec<(String, Box<RawValue>)>) -> Result<()> {
+    async fn process(&mut self, follower: &Follower, records: Vec<(String, Box<RawValue>)>) -> Result<()> {
         let mut changed = Vec::new();
         for (key, record) in records {
             let (Some(id), Ok(order)) = (keys::delivery_id(&key), serde_json::from_str::<Order>(record.get())) else {
@@ -164,7 +106,7 @@ impl OrderEvents {
             let Some(last) = order.history.last().map(name_of) else {
                 continue;
             };
-            if seen.put(id.to_owned(), last.clone()).as_ref() != Some(&last) {
+            if self.seen.put(id.to_owned(), last.clone()).as_ref() != Some(&last) {
                 changed.push(Changed {
                     id: id.to_owned(),
                     order,
@@ -172,34 +114,22 @@ impl OrderEvents {
                 });
             }
         }
-        let (changed, Storage { store, clock, .. }) = (Arc::new(changed), &self.storage);
+        let changed = Arc::new(changed);
         let mut done = 0;
         while done < changed.len() {
-            // An error means that the service is shutting down.
-            drop(self.room.clone().wait_for(|has_room| *has_room).await);
             let orders = Arc::clone(&changed);
-            let work = self.storage.bind(clock.timestamp(), move |cx| {
-                create_events(cx, &orders[done..], TRANSACTION_TIME)
-            });
-            match store.db.write(work).await {
+            let written = follower.write(move |cx| create_events(cx, &orders[done..], TRANSACTION_TIME));
+            match written.await {
                 Ok(count) => done += count,
                 Err(error) => {
                     // Evict these orders from the cache, so that the retry processes them.
-                    changed[done..].iter().for_each(|order| drop(seen.pop(&order.id)));
+                    changed[done..].iter().for_each(|order| drop(self.seen.pop(&order.id)));
                     return Err(error);
                 }
             }
-            // Wake the worker even without new deliveries, because a report may be due.
-            store.wake.notify_one();
         }
         Ok(())
     }
-}
-
-/// Waits until nobody wants events any more.
-async fn nobody(mut subscribed: watch::Receiver<bool>) {
-    // An error means that the service is shutting down.
-    drop(subscribed.wait_for(|subscribed| !*subscribed).await);
 }
 
 /// Creates the events of the first orders, until `time` is used up. Returns how many orders it took: at least one.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clock::Timestamp;
 use db::{Database, DbError, Transaction};
 use db_service::{Retention, SizeLimit};
+use domain::alert::KEEP_ENDED;
 
 use crate::model::order::LOOK_BACK;
 use crate::orders::Interest;
@@ -19,6 +20,8 @@ const ATTEMPTS: Duration = Duration::from_hours(30 * 24);
 const AUDIT_LOG: Duration = Duration::from_hours(7 * 366 * 24);
 /// An ended order's row outlives the time in which the order is read again, so none is read after its row is gone.
 const ORDERS: Duration = LOOK_BACK.saturating_add(Duration::from_hours(1));
+/// Likewise for an ended alert.
+const ALERTS: Duration = KEEP_ENDED.saturating_add(Duration::from_hours(24));
 /// Rows of one kind that a transaction deletes, so that others do not wait long.
 const BATCH: u64 = 1_000;
 
@@ -47,6 +50,7 @@ impl Retention for Policy {
 fn delete_batch(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> Result<bool, DbError> {
     let attempts = retention::delete_attempts(tx, now - ATTEMPTS, BATCH)?;
     let orders = retention::delete_orders(tx, ORDERS, BATCH)?;
+    let alerts = retention::delete_alerts(tx, now - ALERTS, BATCH)?;
     let events_before = if limit.is_exceeded(tx)? {
         Timestamp::MAX
     } else {
@@ -63,7 +67,7 @@ fn delete_batch(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> R
         distributions += 1;
     }
     retention::delete_empty_batches(tx, now - DISTRIBUTIONS)?;
-    Ok(attempts.max(orders).max(events).max(distributions) >= BATCH)
+    Ok(attempts.max(orders).max(alerts).max(events).max(distributions) >= BATCH)
 }
 
 #[cfg(test)]

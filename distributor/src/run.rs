@@ -13,10 +13,12 @@ use service::{Running, Shutdown};
 use slo::Spec;
 use tokio::net::TcpListener;
 
+use crate::alerts::AlertEvents;
 use crate::api::{self, App};
 use crate::channels::{Broker, Channels, Mailer};
 use crate::config::Config;
 use crate::delivery::AttemptCounters;
+use crate::follow::Follower;
 use crate::model::event::PAYLOAD_MAX;
 use crate::operations::Storage;
 use crate::orders::{Interest, OrderEvents};
@@ -80,13 +82,18 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         counters: AttemptCounters::new(&runtime.metrics),
     };
     runtime.spawn_worker("deliveries", worker, CAREFUL);
-    let events = OrderEvents {
+    let follower = Follower {
         kv,
         storage: storage.clone(),
         subscribed: interest.subscribe(),
         room: runtime.has_room(),
     };
-    tasks.spawn("order events", OPTIONAL, |beat, shutdown| events.run(beat, shutdown));
+    tasks.spawn("order events", OPTIONAL, |beat, shutdown| {
+        follower.clone().run::<OrderEvents>(beat, shutdown)
+    });
+    tasks.spawn("alert events", OPTIONAL, |beat, shutdown| {
+        follower.run::<AlertEvents>(beat, shutdown)
+    });
     runtime.spawn_retention(retention::Policy {
         interest: Arc::clone(&interest),
     });

@@ -16,6 +16,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::model::caller::Caller;
 use crate::model::event::matches;
+use crate::model::generation::family_of;
 use crate::model::report::SOURCE_SERVICE;
 use crate::model::task::SubscriptionKey;
 use crate::store::streams::{self, EventRow};
@@ -75,7 +76,12 @@ pub(crate) struct Feed {
 
 impl Feed {
     fn wants(&self, kind: &str) -> bool {
-        kind == GAP || self.kinds.is_empty() || self.kinds.iter().any(|pattern| matches(pattern, kind))
+        let mut matching = self.kinds.iter().filter(|pattern| matches(pattern, kind));
+        match family_of(kind).filter(|_| self.subscription.is_none()) {
+            // Nothing records when a client was written, so it gets the types of a later release only by naming their family.
+            Some(family) => matching.any(|pattern| pattern.starts_with(family.prefix)),
+            None => kind == GAP || self.kinds.is_empty() || matching.next().is_some(),
+        }
     }
 }
 

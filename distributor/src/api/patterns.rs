@@ -5,6 +5,7 @@ use distributor_api::subscription::ReportType;
 use distributor_api::{Creator, LABEL_MAX};
 use service::http::Warnings;
 
+use crate::model::alert::ALERT_EVENTS;
 use crate::model::event::{REPORT_DISTRIBUTED, matches};
 
 /// The steps of an order.
@@ -51,6 +52,7 @@ impl Events {
         }
         if self.has_submissions() {
             names.extend(WORKFLOW_EVENTS);
+            names.extend(ALERT_EVENTS);
         }
         names
     }
@@ -89,7 +91,12 @@ fn doubt(pattern: &str, events: Events) -> Option<String> {
         return Some(format!("{only}; all characters but * stand for themselves"));
     }
     let lower = pattern.to_lowercase();
-    for (family, names) in [("deliver", &ORDER_EVENTS[..]), ("workflow", &WORKFLOW_EVENTS[..])] {
+    let families = [
+        ("deliver", &ORDER_EVENTS[..]),
+        ("workflow", &WORKFLOW_EVENTS[..]),
+        ("alert_", &ALERT_EVENTS[..]),
+    ];
+    for (family, names) in families {
         let is_ending = names.iter().any(|name| name.ends_with(&format!("_{lower}")));
         if lower.starts_with(family) || is_ending || nearest(pattern, names).is_some() {
             return Some(format!("{only}; the built-in events are {}", names.join(", ")));
@@ -111,6 +118,7 @@ mod tests {
             "delivery_*",
             "*_failed",
             "workflow_*",
+            "alert_*",
             "report",
             "invoice.paid",
             "order_*",
@@ -126,6 +134,7 @@ mod tests {
             "dlivery_failed",
             "completed",
             "workflow_done",
+            "drone_lost",
             "a,b",
             ".*",
             "invoice ",

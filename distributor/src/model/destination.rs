@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::caller::{Caller, assign_creator};
 use super::configuration::{Configuration, EndpointCheck};
 use super::event::{Event, matches};
+use super::generation::Generation;
 use super::stored::{new_id, null_as_default};
 use super::vault::{Sealed, SealedText, Vault, new_webhook_secret};
 
@@ -54,6 +55,8 @@ pub(crate) struct Destination {
     pub(crate) checked_at: Option<Timestamp>,
     #[serde(with = "null_as_default")]
     pub(crate) creator: Creator,
+    #[serde(with = "null_as_default")]
+    event_generation: Generation,
 }
 
 impl Destination {
@@ -93,6 +96,7 @@ impl Destination {
             is_healthy: None,
             checked_at: None,
             creator: caller.creator,
+            event_generation: Generation::CURRENT,
         };
         defaults.changed(fields, caller.creator, endpoints, vault, now)
     }
@@ -134,7 +138,9 @@ impl Destination {
         let status = status.unwrap_or(self.status);
         let resumes = self.status == DestinationStatus::Deprecated && status != self.status;
         let subscribes = self.events.is_empty() && !configuration.events.is_empty();
+        let kept = (configuration.events == *self.events).then_some(self.event_generation);
         Ok(Self {
+            event_generation: Generation::assign(kept, sender, creator),
             name: name.unwrap_or(self.name),
             description: description.unwrap_or(self.description),
             status,
@@ -188,6 +194,13 @@ impl Destination {
         })
     }
 
+    /// The event types that match its patterns, but did not exist when those were stored.
+    pub(crate) fn excluded_events(&self) -> Vec<String> {
+        let is_matched = |kind: &&str| self.events.iter().any(|pattern| matches(pattern, kind));
+        let missed = self.event_generation.missed(self.creator);
+        missed.filter(is_matched).map(str::to_owned).collect()
+    }
+
     fn health_status(&self) -> HealthStatus {
         match self.is_healthy.filter(|_| self.health_check.is_some()) {
             None => HealthStatus::Unknown,
@@ -213,6 +226,7 @@ impl From<Destination> for DestinationSummary {
     fn from(destination: Destination) -> Self {
         Self {
             health_status: destination.health_status(),
+            excluded_events: destination.excluded_events(),
             destination_id: destination.id,
             name: destination.name,
             description: destination.description,
@@ -273,6 +287,8 @@ pub(crate) struct Subscriber {
     pub(crate) creator: Creator,
     pub(crate) created_at: Timestamp,
     events: Json<Vec<String>>,
+    #[serde(with = "null_as_default")]
+    event_generation: Generation,
 }
 
 impl Subscriber {
@@ -280,6 +296,7 @@ impl Subscriber {
         self.status != DestinationStatus::Deprecated
             && self.creator.sees(event.creator)
             && self.created_at <= event.at
+            && self.event_generation.knows(event.kind)
             && self.events.iter().any(|pattern| matches(pattern, event.kind))
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! - `destination`, `configuration`: who receives, and how; `vault`: how their secrets are stored
 //! - `submission`: what programs may send; `distribution`: what is sent, and its status; `webhook`: the message
-//! - `event`, `order`: what happens; `rule`, `filter`: what decides about it; `allowance`, `diagnostics`: the limits and the
-//!   warnings of users' expressions
+//! - `event`, `order`, `alert`: what happens; `rule`, `filter`, `generation`: what decides about it; `allowance`, `diagnostics`:
+//!   the limits and the warnings of users' expressions
 //! - `subscription`: who gets reports; `due`, `schedule`, `period`: when; `report`, `tally`: what they say
 //! - `caller`: who sends a request; `page`: which part of a list they get; `task`: the jobs
 
+pub(crate) mod alert;
 pub(crate) mod allowance;
 pub(crate) mod caller;
 pub(crate) mod configuration;
@@ -16,6 +17,7 @@ pub(crate) mod distribution;
 pub(crate) mod due;
 pub(crate) mod event;
 pub(crate) mod filter;
+pub(crate) mod generation;
 pub(crate) mod order;
 pub(crate) mod page;
 pub(crate) mod period;

@@ -18,6 +18,7 @@ use super::diagnostics::Diagnostics;
 use super::distribution::Receiver;
 use super::event::{Event, Inputs, NAMES, PAYLOAD_MAX};
 use super::filter::Filter;
+use super::generation::Generation;
 
 /// Most rules of a tenant. All of them are looked at for each event.
 pub(crate) const RULES_MAX: usize = 100;
@@ -79,11 +80,12 @@ pub(crate) struct ParsedRule {
     template_allowance: Allowance,
     /// The rule does not apply to earlier events.
     created_at: Timestamp,
+    generation: Generation,
 }
 
 impl ParsedRule {
     /// An expression beyond the limits loads, and fails when it is evaluated.
-    pub(crate) fn new(id: RuleId, rule: Rule, created_at: Timestamp) -> Self {
+    pub(crate) fn new(id: RuleId, rule: Rule, created_at: Timestamp, generation: Generation) -> Self {
         Self {
             id,
             filter: Filter::new(&rule.conditions),
@@ -92,12 +94,13 @@ impl ParsedRule {
             template_allowance: Allowance::of_template(),
             rule,
             created_at,
+            generation,
         }
     }
 
     /// Whether the event's type and time are those that the rule is for.
     pub(crate) fn covers(&self, event: &Event<'_>) -> bool {
-        self.created_at <= event.at && self.filter.allows(event.kind)
+        self.created_at <= event.at && self.generation.knows(event.kind) && self.filter.allows(event.kind)
     }
 
     /// Adds what this rule decides about an event that it covers.

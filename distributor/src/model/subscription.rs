@@ -16,6 +16,7 @@ use super::diagnostics::Diagnostics;
 use super::distribution::Receiver;
 use super::event::{Event, REPORT_DISTRIBUTED};
 use super::filter::Filter;
+use super::generation::Generation;
 use super::schedule::{Schedule, time_zone};
 use super::task::SubscriptionKey;
 use super::vault::Vault;
@@ -39,6 +40,7 @@ pub(crate) struct StoredSubscription {
     pub(crate) created_at: Timestamp,
     /// What led to the last triggering event.
     pub(crate) chain: Chain,
+    pub(crate) generation: Generation,
 }
 
 impl StoredSubscription {
@@ -89,7 +91,10 @@ impl Listener {
             SubscriptionType::Triggered => event.kind != REPORT_DISTRIBUTED && self.filter.allows(event.kind),
             _ => spec.report_types.iter().any(|kind| kind.name() == event.kind) || self.filter.names(event.kind),
         };
-        is_named && self.stored.created_at <= event.at && self.stored.creator.sees(event.creator)
+        is_named
+            && self.stored.generation.knows(event.kind)
+            && self.stored.created_at <= event.at
+            && self.stored.creator.sees(event.creator)
     }
 }
 

@@ -11,6 +11,7 @@ use super::context::Context;
 use crate::model::caller::{Caller, assign_creator};
 use crate::model::configuration::EndpointCheck;
 use crate::model::destination::Destination;
+use crate::model::generation::Generation;
 use crate::model::rule::{self, RULES_MAX};
 use crate::model::task::Task;
 use crate::model::{due, subscription};
@@ -83,7 +84,7 @@ pub(crate) fn save_subscription(
         .is_none_or(|old| !subscription::has_same_addresses(spec, &old.spec));
     let creator = assign_creator(
         caller.creator,
-        old.map(|old| old.creator),
+        old.as_ref().map(|old| old.creator),
         requested_creator,
         is_redirected,
     )?;
@@ -93,7 +94,9 @@ pub(crate) fn save_subscription(
         subscription::receiver(spec, *channel, creator, &registered, cx.vault)?;
     }
 
-    let (id, is_new) = subscriptions::save(cx.tx, cx.vault, caller, spec, creator, cx.now)?;
+    let same = old.filter(|old| old.spec.filters.events == spec.filters.events);
+    let generation = Generation::assign(same.map(|old| old.generation), caller.creator, creator);
+    let (id, is_new) = subscriptions::save(cx.tx, cx.vault, caller, spec, creator, generation, cx.now)?;
     let details = AuditDetails::Subscription {
         subscription_id: spec.subscription_id.clone(),
     };

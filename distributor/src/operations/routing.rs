@@ -15,6 +15,7 @@ use crate::model::diagnostics::Diagnostics;
 use crate::model::distribution::{NewDistribution, Receiver};
 use crate::model::due::TRIGGER_DELAY;
 use crate::model::event::Event;
+use crate::model::generation::family_of;
 use crate::model::rule::{ParsedRule, Routing};
 use crate::model::subscription::{Listener, StoredSubscription};
 use crate::store::warnings::{self, Subject};
@@ -109,7 +110,10 @@ impl Router {
     ///
     /// The staff's receivers get a distribution of their own, because its status shows their names and responses.
     pub(crate) fn publish(&self, cx: &mut Context<'_>, event: &Event<'_>, max_retries: Option<u32>) -> Result<()> {
-        let routing = self.route(cx, event)?;
+        let mut routing = self.route(cx, event)?;
+        if family_of(event.kind).is_some_and(|family| family.is_for_staff) {
+            routing.receivers.retain(|receiver| !receiver.creator.is_customer());
+        }
         let is_for_staff = |receiver: &Receiver| [receiver.creator, event.creator].contains(&Creator::Staff);
         let (of_staff, others): (Vec<_>, Vec<_>) = routing.receivers.into_iter().partition(is_for_staff);
         for (creator, receivers) in [(Creator::Staff, of_staff), (event.creator, others)] {

@@ -2,6 +2,7 @@
 //!
 //! `migrations/` describes the tables.
 
+pub(crate) mod alerts;
 pub(crate) mod audit;
 pub(crate) mod batches;
 pub(crate) mod creators;
@@ -26,9 +27,10 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
     include_str!("../../migrations/0004_subscriptions.sql"),
     include_str!("../../migrations/0005_streams_rules_privacy.sql"),
     include_str!("../../migrations/0006_creators_chains_warnings.sql"),
+    include_str!("../../migrations/0007_alerts_event_generations.sql"),
 ]);
 
 /// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.
-pub(crate) const SELF_FILLED_TABLES: &[&str] = &["stream_head", "streams"];
+pub(crate) const SELF_FILLED_TABLES: &[&str] = &["alerts_followed", "stream_head", "streams"];
 
 type Result<T> = std::result::Result<T, db::DbError>;

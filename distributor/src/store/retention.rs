@@ -27,6 +27,14 @@ pub(crate) fn delete_orders(tx: &mut dyn Transaction, age: Duration, limit: u64)
     )
 }
 
+/// Deletes the rows of alerts that ended before a time.
+pub(crate) fn delete_alerts(tx: &mut dyn Transaction, before: Timestamp, limit: u64) -> Result<u64> {
+    tx.execute(
+        "DELETE FROM alerts_followed WHERE alert_id IN (SELECT alert_id FROM alerts_followed WHERE ended_at < $1 LIMIT $2)",
+        params![before, limit],
+    )
+}
+
 /// Deletes the oldest events of the streams: up to `limit` that nobody has read, and as many others.
 pub(crate) fn delete_stream_events(tx: &mut dyn Transaction, before: Timestamp, limit: u64) -> Result<u64> {
     const OLDEST: &str = "SELECT id FROM stream_events WHERE created_at < $1 ORDER BY created_at LIMIT $2";

@@ -11,6 +11,7 @@ use super::Result;
 use super::creators::hidden_from;
 use crate::model::caller::Caller;
 use crate::model::diagnostics::StoredWarnings;
+use crate::model::generation::Generation;
 use crate::model::rule::{ParsedRule, RuleId};
 use crate::model::stored::{new_id, null_as_default};
 
@@ -21,11 +22,13 @@ struct RuleRow {
     created_at: Timestamp,
     #[serde(with = "null_as_default")]
     creator: Creator,
+    #[serde(with = "null_as_default")]
+    event_generation: Generation,
 }
 
 impl RuleRow {
     fn parsed(self) -> ParsedRule {
-        ParsedRule::new(self.id, self.body.0, self.created_at)
+        ParsedRule::new(self.id, self.body.0, self.created_at, self.event_generation)
     }
 }
 
@@ -46,12 +49,18 @@ pub(crate) fn versions(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec
 /// Inserts a rule, or replaces the one with its name and clears its warnings.
 pub(crate) fn save(tx: &mut dyn Transaction, caller: &Caller, rule: &Rule, now: Timestamp) -> Result<()> {
     let id: RuleId = new_id();
+    let query = select!(RuleRow, "FROM distribution_rules WHERE owner = $1 AND name = $2");
+    let old: Option<RuleRow> = tx.query_opt(query, params![caller.tenant, rule.name])?;
+    let same = old.filter(|old| old.body.conditions.events == rule.conditions.events);
+    let generation = Generation::assign(same.map(|old| old.event_generation), caller.creator, caller.creator);
     tx.send(
-        "INSERT INTO distribution_rules (id, owner, name, priority, is_enabled, body, created_at, updated_at, creator)
-         VALUES ($1, $2, $3, $4, $5, $6, $7, $7, $8)
+        "INSERT INTO distribution_rules (id, owner, name, priority, is_enabled, body, created_at, updated_at, creator,
+             event_generation)
+         VALUES ($1, $2, $3, $4, $5, $6, $7, $7, $8, $9)
          ON CONFLICT (owner, name) DO UPDATE SET priority = excluded.priority, is_enabled = excluded.is_enabled,
-             body = excluded.body, updated_at = excluded.updated_at, creator = excluded.creator, warnings = NULL, warned_at = NULL",
-        params![id, caller.tenant, rule.name, rule.priority, rule.enabled, Json(rule), now, caller.creator],
+             body = excluded.body, updated_at = excluded.updated_at, creator = excluded.creator, warnings = NULL, warned_at = NULL,
+             event_generation = excluded.event_generation",
+        params![id, caller.tenant, rule.name, rule.priority, rule.enabled, Json(rule), now, caller.creator, generation],
     )
 }
 

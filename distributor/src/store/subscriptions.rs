@@ -15,6 +15,7 @@ use super::creators::{check_quota, hidden_from};
 use crate::model::caller::Caller;
 use crate::model::diagnostics::StoredWarnings;
 use crate::model::filter::Filter;
+use crate::model::generation::Generation;
 use crate::model::stored::{new_id, null_as_default, unless_default};
 use crate::model::subscription::{Listener, StoredSubscription, follows_orders, is_listening, mask_addresses};
 use crate::model::task::{SubscriptionKey, Task};
@@ -32,6 +33,8 @@ struct SubscriptionRow {
     created_at: Timestamp,
     #[serde(with = "null_as_default")]
     chain: Chain,
+    #[serde(with = "null_as_default")]
+    event_generation: Generation,
 }
 
 impl SubscriptionRow {
@@ -45,6 +48,7 @@ impl SubscriptionRow {
             triggered_at: self.triggered_at,
             created_at: self.created_at,
             chain: self.chain,
+            generation: self.event_generation,
         })
     }
 }
@@ -56,21 +60,22 @@ pub(crate) fn save(
     caller: &Caller,
     spec: &Subscription,
     creator: Creator,
+    generation: Generation,
     now: Timestamp,
 ) -> Result<(SubscriptionKey, bool)> {
     let (new_id, name): (SubscriptionKey, _) = (new_id(), &spec.subscription_id);
     let id: Option<SubscriptionKey> = tx.query_opt(
         "INSERT INTO report_subscriptions AS stored (id, owner, subscription_id, subscriber_id, is_listening, follows_orders,
-             body, told_until, created_at, creator)
-         VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $8, $9)
+             body, told_until, created_at, creator, event_generation)
+         VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $8, $9, $11)
          ON CONFLICT (owner, subscription_id) DO UPDATE SET subscriber_id = excluded.subscriber_id,
              is_listening = excluded.is_listening, follows_orders = excluded.follows_orders, body = excluded.body,
-             creator = excluded.creator, chain = NULL, warnings = NULL, warned_at = NULL,
+             creator = excluded.creator, event_generation = excluded.event_generation, chain = NULL, warnings = NULL, warned_at = NULL,
              created_at = CASE WHEN stored.is_listening = 0 AND excluded.is_listening = 1 THEN $8 ELSE stored.created_at END
          WHERE stored.creator IS DISTINCT FROM $10 RETURNING id",
         params![
             new_id, caller.tenant, name, spec.subscriber_id, is_listening(spec), follows_orders(spec), vault.seal(spec)?,
-            now, unless_default(&creator), hidden_from(caller.creator)
+            now, unless_default(&creator), hidden_from(caller.creator), generation
         ],
     )?;
     let id = id.ok_or_else(|| Error::conflict(format!("the subscription_id {name:?} is taken; choose another")))?;

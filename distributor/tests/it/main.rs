@@ -4,6 +4,7 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a panic here is the report")]
 
+mod alerts;
 mod amqp;
 mod customers;
 mod destinations;

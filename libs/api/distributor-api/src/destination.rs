@@ -186,6 +186,9 @@ pub struct DestinationSummary {
     // The command line may talk to a release that does not record creators.
     #[serde(default)]
     pub creator: Creator,
+    /// Event types that match its `events` but are not sent, because they were added later. Changing `events` includes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_events: Vec<String>,
 }
 
 /// The only response that contains the secret.
