@@ -6,6 +6,7 @@ import { button, el, setAttribute, setBadge, setText } from "/dashboard/dom.js";
 import { DroneActions } from "/dashboard/drone-actions.js";
 import { amount, point, shortId, zone } from "/dashboard/format.js";
 import { t, typeName } from "/dashboard/i18n.js";
+import { reportFacts } from "/dashboard/last-report.js";
 import { OrderActions } from "/dashboard/order-actions.js";
 import { warningOf } from "/dashboard/order-terms.js";
 import { withheldFacts } from "/dashboard/withheld.js";
@@ -61,7 +62,7 @@ export class Panel {
     facts.unshift(...withheldFacts(drone));
     const flown = [...scene.orders.values()].filter((order) => order.drone_id === id).sort((a, b) => b.timestamp - a.timestamp);
     const links = flown.slice(0, FLOWN_MAX).map((order) => ({ order: order.id, text: shortId(order.id), status: order.status }));
-    this.fill(id, drone.status, [{ facts }, { title: t("detail.flown") }, links.length ? { links } : { note: t("detail.noOrders") }]);
+    this.fill(id, drone.status, [{ facts: [...facts, ...reportFacts(drone, scene)] }, { title: t("detail.flown") }, links.length ? { links } : { note: t("detail.noOrders") }]);
   }
 
   showOrder(id, order, scene) {

@@ -3,6 +3,7 @@
 import { setAttribute, setBadge, setText } from "/dashboard/dom.js";
 import { age, amount, shortId, weight, zone } from "/dashboard/format.js";
 import { statusName, t, typeName } from "/dashboard/i18n.js";
+import { REPORTED_COLUMN } from "/dashboard/last-report.js";
 import { DRONE_STATUSES, ORDER_STATUSES } from "/dashboard/store.js";
 import { droneStatus, setDroneBadge } from "/dashboard/withheld.js";
 
@@ -71,6 +72,7 @@ export const FLEET = {
     { name: "battery", look: "battery", value: (drone) => drone.battery, show: showBattery },
     textColumn("zone", (drone) => shortZone(drone.zone)),
     textColumn("order", (drone) => shortId(drone.current_delivery ?? "–")),
+    REPORTED_COLUMN,
   ],
   searched: (drone) => [drone.id, drone.type, typeName(drone.type), zone(drone.zone), shortZone(drone.zone), drone.current_delivery, droneStatus(drone)],
   flat: ({ id, type, status, battery, pos, zone: name, current_delivery }) => ({ id, type, status, battery, lat: pos?.lat, lon: pos?.lon, zone: name, current_delivery }),

@@ -23,6 +23,7 @@ addWords({
   "track.expected": ["Expected at {time}", "Arrivo previsto alle {time}"],
   "track.arrived": ["Arrived at {time}", "Arrivato alle {time}"],
   "track.silent": ["No connection. What you see here may be old.", "Nessuna connessione. Ciò che vedi qui può essere vecchio."],
+  "track.noContact": ["We have no contact with the drone, so we cannot say when it arrives.", "Non abbiamo contatto con il drone, quindi non possiamo dire quando arriverà."],
   "track.map": ["Map of the way from the pick-up, A, to the destination, B", "Mappa del tragitto dal ritiro, A, alla destinazione, B"],
 });
 
@@ -37,11 +38,14 @@ const card = new CardBody(byId("facts"));
 /** @type {import("/dashboard/store.js").Order|null|undefined} undefined until the first answer, null when there is none */
 let order;
 let isSilent = false;
+let isDroneSilent = false;
 let isInView = false;
 
 async function look() {
-  order = await request(orderPath(id));
-  const drone = order.leg && await request(`/drones/${encodeURIComponent(order.drone_id)}`).catch(() => null);
+  const found = await request(orderPath(id));
+  const drone = found.leg && await request(`/drones/${encodeURIComponent(found.drone_id)}`).catch(() => null);
+  isDroneSilent = Boolean(found.leg) && (drone ? drone.silent === true : isDroneSilent);
+  order = isDroneSilent ? { ...found, pickup_eta: null, delivery_eta: null } : found;
   store.apply("snapshot", { at: serverTime(), drones: drone ? [drone] : [], deliveries: [order] });
 }
 
@@ -54,7 +58,7 @@ function show() {
   byId("map-box").hidden = !order;
   if (!order) return;
   const { delivery_eta: eta, delivered_at: arrived, ...rest } = order;
-  setText(byId("expected"), arrived ? t("track.arrived", { time: clock(arrived) }) : eta ? t("track.expected", { time: expected(eta, store.now()) }) : "");
+  setText(byId("expected"), arrived ? t("track.arrived", { time: clock(arrived) }) : eta ? t("track.expected", { time: expected(eta, store.now()) }) : isDroneSilent ? t("track.noContact") : "");
   card.fill([{ steps: orderSteps(order) }, { facts: [...orderFacts(rest, store.now()), [t("order"), order.id]] }]);
   map.setCity(currentCity());
   const drone = order.leg ? order.drone_id : null;

@@ -1,7 +1,9 @@
 // What is wrong now: a banner on every view, and the title of the tab. Each cause links to where one sees more.
 
+import { acknowledge, alertLines, orderName } from "/dashboard/alerts.js";
 import { addWords, onLanguage, t } from "/dashboard/i18n.js";
-import { el } from "/dashboard/dom.js";
+import { button, el, Keyed, setAttribute, setText } from "/dashboard/dom.js";
+import { mayOperate } from "/dashboard/session.js";
 import { setTabTitle } from "/dashboard/tab-title.js";
 
 addWords({
@@ -13,13 +15,14 @@ addWords({
   "trouble.promise": ["Promise broken: {what}", "Promessa non mantenuta: {what}"],
 });
 
-/// The possible causes, the gravest first, and where they lead.
+/// The causes that the page finds itself, and where they lead.
 const CAUSES = { gateway: "#cluster", kv: "#cluster", dispatch: "#cluster", promise: "#promises" };
 
 export class Trouble {
   /** @param {HTMLElement} banner */
   constructor(banner) {
-    this.banner = banner;
+    this.rows = new Keyed(banner, makeRow, fillRow);
+    this.alerts = { counts: {}, items: [] };
     /** @type {Record<string, (() => string) | null>} the words of each present cause, in the current language */
     this.present = {};
     onLanguage(() => this.show());
@@ -32,7 +35,8 @@ export class Trouble {
   }
 
   /** Processes an event `cluster` of the stream. */
-  note({ has_quorum: hasQuorum, cluster, dispatching }) {
+  note({ has_quorum: hasQuorum, cluster, dispatching, alerts }) {
+    this.alerts = alerts ?? this.alerts;
     const joining = new Set(cluster?.change?.nodes.filter((node) => node.role === "joining").map((node) => node.name));
     const nodes = (cluster?.nodes ?? []).filter((node) => !joining.has(node.name));
     const refused = () => (nodes.length ? t("trouble.quorum", { up: nodes.filter((node) => node.up).length, all: nodes.length }) : t("trouble.kv"));
@@ -42,13 +46,33 @@ export class Trouble {
     this.set("dispatch", dispatching === false ? () => t("trouble.dispatch") : null);
   }
 
-  show() {
+  /** The lines to show, the gravest first. @returns {import("/dashboard/alerts.js").Line[]} */
+  lines() {
+    const lineOf = (key) => (this.present[key] ? [{ key, text: this.present[key](), href: CAUSES[key] }] : []);
     // Without a gateway, the rest is not known.
-    const shown = Object.keys(CAUSES).filter((cause) => this.present[cause] && (cause === "gateway" || !this.present.gateway));
-    const words = shown.map((cause) => this.present[cause]());
-    // Written only when it differs, because screen readers read it again each time.
-    if (this.banner.textContent === words.join("")) return;
-    this.banner.replaceChildren(...shown.map((cause, place) => el("a", { href: CAUSES[cause] }, words[place])));
-    setTabTitle(words.length ? `⚠ ${words[0]}` : null);
+    if (this.present.gateway) return lineOf("gateway");
+    return [...lineOf("kv"), ...lineOf("dispatch"), ...alertLines(this.alerts), ...lineOf("promise")];
   }
+
+  show() {
+    const lines = this.lines();
+    this.rows.update(lines, ({ key }) => key);
+    setTabTitle(lines.length ? `⚠ ${lines[0].text}` : null);
+  }
+}
+
+function makeRow({ parcel }) {
+  const link = el("a");
+  if (!parcel || !mayOperate()) return { root: link, link };
+  const control = button({ class: "small" }, () => acknowledge(parcel, control));
+  return { root: el("div", { class: "trouble-row" }, link, control), link, control };
+}
+
+/** Only differences are written, because screen readers read each change aloud. */
+function fillRow({ link, control }, { text, href, parcel }) {
+  setText(link, text);
+  setAttribute(link, "href", href);
+  if (!control) return;
+  setText(control, t("alert.acknowledge"));
+  setAttribute(control, "aria-label", t("alert.acknowledgeOrder", { order: orderName(parcel) }));
 }

@@ -179,3 +179,69 @@ tests:
       - { eval_time: 25m, alertname: InstanceMissing, exp_alerts: [] }
       - { eval_time: 36m, alertname: InstanceMissing, exp_alerts: [] }
       - { eval_time: 100m, alertname: InstanceMissing, exp_alerts: [] }
+
+  # Two gateways give one alert, and their counts are not added.
+  - interval: 1m
+    input_series:
+      - { series: 'gateway_alerts{kind="fleet_silent",instance="a"}', values: "0 1 1 0 0" }
+      - { series: 'gateway_alerts{kind="fleet_silent",instance="b"}', values: "0 1 1 0 0" }
+      - { series: 'gateway_alerts{kind="drone_lost",instance="a"}', values: "0 2 2 0 0" }
+      - { series: 'gateway_alerts{kind="drone_lost",instance="b"}', values: "0 2 2 0 0" }
+      - { series: 'gateway_alerts{kind="parcel_lost",instance="a"}', values: "0 1 1 1 0" }
+      - { series: 'gateway_alerts{kind="drone_stranded",instance="a"}', values: "0 1 1 0 0" }
+      - { series: 'gateway_alerts{kind="city_unusable",instance="a"}', values: "0 1 1 0 0" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"FleetSilent|Drone.*|ParcelLost|CityUnusable"})
+        eval_time: 4m
+        exp_samples: []
+    alert_rule_test:
+      - { eval_time: 0m, alertname: FleetSilent, exp_alerts: [] }
+      - eval_time: 1m
+        alertname: FleetSilent
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: "no drone reports"
+              description: "Check the radio link and the program that flies the drones."
+      - eval_time: 1m
+        alertname: DroneLost
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: "lost drones: 2"
+              description: "`dronedispatch alerts` names them. Take a drone out of service if it is switched off on purpose."
+      - eval_time: 2m
+        alertname: DroneStranded
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: "drones whose batteries reach no charger: 1"
+              description: "`dronedispatch alerts` names them. Somebody has to fetch them."
+      - eval_time: 2m
+        alertname: CityUnusable
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: "the stored city cannot be used"
+              description: "The last good one applies. `dronedispatch doctor` says what is wrong."
+      - eval_time: 3m
+        alertname: ParcelLost
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: "lost parcels: 1"
+              description: "`dronedispatch alerts` has their last positions. This lasts until they are acknowledged."
+
+  # A drone crosses a zone between two evaluations.
+  - interval: 5s
+    input_series:
+      - { series: 'gateway_alerts{kind="drone_in_no_fly_zone"}', values: "0 0 0 1 0x30" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: DroneInNoFlyZone
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: "drones inside no-fly zones: 1"
+              description: "`dronedispatch alerts` names drones and zones; after a short crossing, add `--ended`."
+      - { eval_time: 2m, alertname: DroneInNoFlyZone, exp_alerts: [] }

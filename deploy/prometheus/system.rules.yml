@@ -175,3 +175,42 @@ groups:
         annotations:
           summary: 'the drones'' simulator does not keep up'
           description: 'Fewer drones, a longer DRONE_TICK_SEC, more processor, or several processes (SHARD).'
+      # All gateways count the same alerts (docs/alerts.md).
+      - alert: FleetSilent
+        expr: 'max(gateway_alerts{kind="fleet_silent"}) > 0'
+        labels: { severity: page }
+        annotations:
+          summary: 'no drone reports'
+          description: 'Check the radio link and the program that flies the drones.'
+      - alert: DroneInNoFlyZone
+        expr: 'max(max_over_time(gateway_alerts{kind="drone_in_no_fly_zone"}[1m])) > 0'
+        labels: { severity: page }
+        annotations:
+          summary: 'drones inside no-fly zones: {{ $value }}'
+          description: '`dronedispatch alerts` names drones and zones; after a short crossing, add `--ended`.'
+      - alert: ParcelLost
+        expr: 'max(gateway_alerts{kind="parcel_lost"}) > 0'
+        labels: { severity: page }
+        annotations:
+          summary: 'lost parcels: {{ $value }}'
+          description: '`dronedispatch alerts` has their last positions. This lasts until they are acknowledged.'
+      - alert: DroneLost
+        expr: 'max(gateway_alerts{kind="drone_lost"}) > 0'
+        labels: { severity: page }
+        annotations:
+          summary: 'lost drones: {{ $value }}'
+          description: '`dronedispatch alerts` names them. Take a drone out of service if it is switched off on purpose.'
+      - alert: DroneStranded
+        expr: 'max(gateway_alerts{kind="drone_stranded"}) > 0'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'drones whose batteries reach no charger: {{ $value }}'
+          description: '`dronedispatch alerts` names them. Somebody has to fetch them.'
+      - alert: CityUnusable
+        expr: 'max(gateway_alerts{kind="city_unusable"}) > 0'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'the stored city cannot be used'
+          description: 'The last good one applies. `dronedispatch doctor` says what is wrong.'

@@ -86,6 +86,10 @@ pub struct Config {
     #[arg(long, env = "EVENTS_VIEWERS_MAX", default_value = "4000", value_parser = at_least_one, value_name = "N")]
     pub events_viewers_max: usize,
 
+    /// A drone counts as silent after this long without a report, and the fleet when no drone reports for so long, seconds
+    #[arg(long, env = "DRONE_SILENT_SEC", default_value = "12", value_parser = positive, value_name = "SEC")]
+    pub drone_silent_sec: f64,
+
     /// How far back the times in GET /stats reach, seconds
     #[arg(long, env = "STATS_WINDOW_SEC", default_value = "900", value_parser = positive, value_name = "SEC")]
     pub stats_window_sec: f64,
@@ -333,6 +337,7 @@ mod tests {
         for (flag, value, variable) in [
             ("--events-interval-ms", "9", "EVENTS_INTERVAL_MS"),
             ("--events-heartbeat-sec", "0", "EVENTS_HEARTBEAT_SEC"),
+            ("--drone-silent-sec", "0", "DRONE_SILENT_SEC"),
             ("--events-viewers-max", "0", "EVENTS_VIEWERS_MAX"),
             ("--stats-window-sec", "-1", "STATS_WINDOW_SEC"),
             ("--speed-base-kmh", "0", "SPEED_BASE_KMH"),

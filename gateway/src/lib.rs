@@ -17,9 +17,11 @@
 //! - `zones`: the city, and `/zones`
 //! - `order_index`: finds orders by their reference
 //! - `report`: the reports of real drones
+//! - `alerts`: what is wrong now, and when each drone last reported
 //! - `history`: archives and removes ended orders
 //! - `page`: the dashboard's files; `openapi`: the API's document, and the page `/docs`
 
+mod alerts;
 mod app;
 mod asset;
 mod body;

@@ -22,6 +22,7 @@ use serde_json::{Map, Value};
 use service::auth::{DEFAULT_TENANT, TENANT_FIELD};
 use service::http::{ApiError, Warnings};
 
+use crate::alerts::{LastReport, Reports};
 use crate::coalesce::Coalesced;
 use crate::error::api_error;
 use crate::history::Archive;
@@ -71,6 +72,7 @@ pub(crate) struct ListQuery {
 pub(crate) struct Listing {
     kv: Kv,
     zones: Arc<Zones>,
+    reports: Arc<Reports>,
     archive: Option<Arc<Archive>>,
     drones: Coalesced<Arc<DroneList>>,
     /// By limit.
@@ -124,11 +126,16 @@ pub(crate) struct ZonedDrone {
         example = "battery: got null; expected a percentage, a number in [0, 100]"
     )]
     telemetry_error: Option<Value>,
+    #[serde(flatten)]
+    last_report: LastReport,
 }
 
 impl ZonedDrone {
-    pub(crate) fn new(found: Versioned<Map<String, Value>>, zones: &ZonesConfig) -> Self {
-        let mut record = screen(keys::drone_id(&found.key).unwrap_or_default(), found.value);
+    pub(crate) fn new(found: Versioned<Map<String, Value>>, zones: &ZonesConfig, reports: &Reports) -> Self {
+        let id = keys::drone_id(&found.key).unwrap_or_default();
+        let mut record = screen(id, found.value);
+        let last_report = reports.last_report(id, &found.version, &record);
+        LastReport::clear(&mut record);
         record.remove("zone");
         let zone = zone_of(&record, zones);
         let telemetry_error = record.remove(ERROR_FIELD);
@@ -136,6 +143,7 @@ impl ZonedDrone {
             record,
             zone,
             telemetry_error,
+            last_report,
         }
     }
 
@@ -154,10 +162,11 @@ impl ZonedDrone {
 }
 
 impl Listing {
-    pub(crate) fn new(kv: Kv, zones: Arc<Zones>, archive: Option<Arc<Archive>>) -> Self {
+    pub(crate) fn new(kv: Kv, zones: Arc<Zones>, reports: Arc<Reports>, archive: Option<Arc<Archive>>) -> Self {
         Self {
             kv,
             zones,
+            reports,
             archive,
             drones: Coalesced::new(READ_INTERVAL),
             newest: Mutex::default(),
@@ -262,7 +271,9 @@ impl Listing {
     /// 503.
     pub(crate) async fn drones(&self) -> Result<Arc<DroneList>, ApiError> {
         let zones = self.zones.known();
-        self.drones.get(|| read(|| all_drones(&self.kv, &zones))).await
+        self.drones
+            .get(|| read(|| all_drones(&self.kv, &zones, &self.reports)))
+            .await
     }
 
     /// `GET /drones/{id}`.
@@ -276,7 +287,7 @@ impl Listing {
         // What is no object is shown as a record without fields.
         let value = serde_json::from_str(value.get()).unwrap_or_default();
         let found = Versioned { value, version, key };
-        Ok(ZonedDrone::new(found, &self.zones.known()))
+        Ok(ZonedDrone::new(found, &self.zones.known(), &self.reports))
     }
 }
 
@@ -381,9 +392,12 @@ pub(crate) async fn get_all(kv: &Kv, keys: Vec<String>) -> Result<Vec<(String, V
     found.map(|item| item.map(|item| (item.key, item.value))).collect()
 }
 
-async fn all_drones(kv: &Kv, zones: &ZonesConfig) -> Result<Arc<DroneList>, KvError> {
+async fn all_drones(kv: &Kv, zones: &ZonesConfig, reports: &Reports) -> Result<Arc<DroneList>, KvError> {
     let page = kv.scan_all::<Map<String, Value>>(DRONE_PREFIX, DRONES_MAX).await?;
-    let mut drones: Vec<_> = page.into_good().map(|item| ZonedDrone::new(item, zones)).collect();
+    let mut drones: Vec<_> = page
+        .into_good()
+        .map(|item| ZonedDrone::new(item, zones, reports))
+        .collect();
     drones.sort_by_cached_key(|drone| {
         let id = drone.text("id").unwrap_or_default();
         (number_of(id).unwrap_or(u32::MAX), id.to_owned())

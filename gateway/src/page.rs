@@ -38,6 +38,7 @@ macro_rules! files {
 
 /// Everything that is served below `/dashboard/`.
 const FILES: &[(&str, &str)] = files! {
+    "alerts.css" "alerts.js" "last-report.js"
     "address.js" "api.js" "app.js" "basemap.js" "camera.js" "card.js" "chaos.js" "cluster-change-words.js"
     "cluster-change.js" "cluster-journey.js" "cluster-nodes.js" "cluster-ring.js" "cluster-words.js" "cluster.css"
     "cluster.js" "docs.css" "dom.js" "experiments-ring.js" "experiments.js" "export.js" "filters.js" "format.js"

@@ -88,6 +88,17 @@ pub(crate) fn has_quorum(cluster: &RawValue) -> bool {
     serde_json::from_str(cluster.get()).is_ok_and(|cluster: Cluster| cluster.has_quorum())
 }
 
+/// Why there is no quorum, according to kvfront's `GET /cluster`; `None` if there is one.
+pub(crate) fn obstacle(cluster: &RawValue) -> Option<String> {
+    let cluster: Cluster = serde_json::from_str(cluster.get()).ok()?;
+    if !cluster.alarms.is_empty() {
+        return Some(format!("etcd has raised the alarm {}", cluster.alarms.join(", ")));
+    }
+    let members = || cluster.nodes.iter().filter(|node| !cluster.is_joining(&node.name));
+    let (up, all) = (members().filter(|node| node.up).count(), members().count());
+    (!cluster.has_quorum()).then(|| format!("only {up} of {all} KV nodes respond"))
+}
+
 impl Cluster {
     fn has_quorum(&self) -> bool {
         let is_away = |node: &&Node| !node.up && node.last_answer_ms_ago.is_none_or(|ms| ms >= SILENT_AFTER_MS);

@@ -120,6 +120,7 @@ pub(crate) fn routes(pages: page::Pages) -> Routes<Arc<App>> {
         .group("fleet", control::fleet_routes())
         .group("watching", watching_routes())
         .group(cluster::TAG.0, [dispatchers])
+        .group("alerts", crate::alerts::routes())
         .group(SERVICE_TAG, service)
 }
 

@@ -13,6 +13,7 @@ use service::program::Program;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
+use crate::alerts::{Board, Keeper, Promises, Reports};
 use crate::app::{App, OrderCounters};
 use crate::clock::system_clock;
 use crate::cluster::{self, ClusterView, Dispatchers};
@@ -107,8 +108,16 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let (hint_sender, hint_queue) = HintSender::new(&metrics);
     let zones = Arc::new(Zones::new(kv.clone(), config.zones()?, Arc::clone(&clock)));
     let archive = Archive::new(&config.history, Arc::clone(&clock))?.map(Arc::new);
+    let reports = Arc::new(Reports::new(
+        config.drone_silent_sec,
+        Arc::clone(&zones),
+        Arc::clone(&clock),
+    ));
     let app = Arc::new(App {
-        listing: Listing::new(kv.clone(), Arc::clone(&zones), archive.clone()),
+        listing: Listing::new(kv.clone(), Arc::clone(&zones), Arc::clone(&reports), archive.clone()),
+        reports,
+        alerts: Arc::new(Board::new(kv.clone(), Arc::clone(&zones))),
+        promises: Promises::default(),
         zones,
         stats: Arc::new(Stats::new(kv.clone(), Arc::clone(&clock))),
         recent: RecentEvents::new(&metrics),
@@ -182,6 +191,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         feed::follow_drones(
             app.kv.clone(),
             Arc::clone(&app.zones),
+            Arc::clone(&app.reports),
             Arc::clone(&app.feed),
             beat,
             shutdown,
@@ -202,11 +212,14 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
             app.kv.clone(),
             Arc::clone(&app.zones),
             Arc::clone(&app.feed),
+            Arc::clone(&app.alerts),
             Arc::clone(&app.clock),
             beat,
             shutdown,
         )
     });
+    let keeper = Keeper::new(Arc::clone(&app), &metrics);
+    tasks.spawn("alerts", NEVER, |beat, shutdown| keeper.run(beat, shutdown));
     let frames = FrameTimes {
         interval: Duration::from_millis(config.events_interval_ms),
         sign_of_life: Duration::from_secs_f64(config.events_heartbeat_sec),

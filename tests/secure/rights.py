@@ -30,6 +30,8 @@ TABLES = {
         (r"GET /zones/status", STAFF),
         (r"(PUT|DELETE) /zones", ""),
         (r"GET /(drones|stats|slo|playback|cluster.*|chaos)", STAFF),
+        (r"GET /alerts(/x)?", STAFF),
+        (r"POST /alerts/x/acknowledge", "operator"),
         (r"POST /chaos/x/x", "operator"),
         (r"GET /fleet/out-of-service", STAFF),
         (r"(PUT|DELETE) /(fleet|drones/x)/out-of-service|(POST|DELETE) /drones/x/recall|POST /deliveries/x/end", "operator"),

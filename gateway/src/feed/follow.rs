@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Feed;
 use super::mirror::{ClusterState, DRONES_MAX, OTHERS_MAX, Record};
+use crate::alerts::{Board, Reports};
 use crate::clock::Clock;
 use crate::history::Copier;
 use crate::quorum::has_quorum;
@@ -28,13 +29,14 @@ const CLUSTER_EVERY: Duration = Duration::from_secs(1);
 /// Longest wait for that state, retries included. After four seconds of silence the dashboard assumes that the gateway is dead.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The dispatchers' liveness key expires during a KV outage. Afterwards they have this long to write it again.
-const DISPATCHER_GRACE: Duration = Duration::from_secs(3);
+pub(crate) const DISPATCHER_GRACE: Duration = Duration::from_secs(3);
 
 /// Reads the state of the KV cluster, and whether a dispatcher runs, while there are viewers, until `shutdown`.
 pub(crate) async fn follow_cluster(
     kv: Kv,
     zones: Arc<Zones>,
     feed: Arc<Feed>,
+    alerts: Arc<Board>,
     clock: Clock,
     beat: Heartbeat,
     shutdown: Shutdown,
@@ -72,6 +74,8 @@ pub(crate) async fn follow_cluster(
             cluster: answer.ok().map(Record::new),
             dispatching,
             city: zones.is_read().then(|| zones.tag()),
+            alerts: alerts.summary(),
+            out_of_service: alerts.fleet_stop(),
         });
     }
 }
@@ -84,17 +88,28 @@ async fn in_time<T>(call: impl Future<Output = Result<T, KvError>>) -> Result<T,
 }
 
 /// Follows the drones until `shutdown`.
-pub(crate) async fn follow_drones(kv: Kv, zones: Arc<Zones>, feed: Arc<Feed>, beat: Heartbeat, shutdown: Shutdown) {
-    let load = || load_drones(&kv, &zones, &feed);
+pub(crate) async fn follow_drones(
+    kv: Kv,
+    zones: Arc<Zones>,
+    reports: Arc<Reports>,
+    feed: Arc<Feed>,
+    beat: Heartbeat,
+    shutdown: Shutdown,
+) {
+    let load = || load_drones(&kv, &zones, &reports, &feed);
     follow(
         &kv,
         DRONE_PREFIX,
         load,
         |_| {},
         |change| {
-            let zones = zones.known();
-            let id = keys::drone_id(&change.key).unwrap_or_default();
-            feed.change_drone(&change, |record| with_zone(screen(id, record), &zones));
+            let (zones, id) = (zones.known(), keys::drone_id(&change.key).unwrap_or_default());
+            if change.value.is_none() {
+                reports.forget(id);
+            }
+            feed.change_drone(&change, |record| {
+                reports.note(id, &change.version, with_zone(screen(id, record), &zones))
+            });
         },
         &beat,
         &shutdown,
@@ -195,7 +210,7 @@ async fn follow<L, F>(
     }
 }
 
-async fn load_drones(kv: &Kv, zones: &Zones, feed: &Feed) -> Result<(), KvError> {
+async fn load_drones(kv: &Kv, zones: &Zones, reports: &Reports, feed: &Feed) -> Result<(), KvError> {
     let page = kv.scan_all::<Map<String, Value>>(DRONE_PREFIX, DRONES_MAX).await?;
     let zones = zones.known();
     let drones = page.into_good().filter_map(|item| {
@@ -203,7 +218,9 @@ async fn load_drones(kv: &Kv, zones: &Zones, feed: &Feed) -> Result<(), KvError>
         let record = with_zone(screen(&id, item.value), &zones);
         Some((id, item.version, record))
     });
-    feed.reload(|mirror| mirror.load_drones(drones));
+    let mut drones: Vec<_> = drones.collect();
+    reports.load(&mut drones);
+    feed.reload(|mirror| mirror.load_drones(drones.into_iter()));
     Ok(())
 }
 

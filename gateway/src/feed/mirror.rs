@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use domain::alert::AlertList;
+use domain::control::OutOfService;
 use domain::delivery::DeliveryStatus;
 use domain::drone::DroneType;
 use kv_api::RawValue;
@@ -62,6 +64,12 @@ pub(super) struct ClusterState {
     /// A short text that changes with the city; absent until the gateway has read one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) city: Option<String>,
+    /// The newest alerts about drones, parcels and the city.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) alerts: Option<AlertList>,
+    /// The stop of the whole fleet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) out_of_service: Option<OutOfService>,
 }
 
 #[derive(Debug)]
@@ -107,8 +115,8 @@ impl Record {
         Self(Arc::from(one_line))
     }
 
-    /// Reads a part of the record: a [`DeliveryProgress`] or a [`super::gap::Trip`].
-    fn part<'a, T: Deserialize<'a>>(&'a self) -> Option<T> {
+    /// Reads a part of the record: a [`DeliveryProgress`], a [`super::gap::Trip`] or an [`slo::Order`].
+    pub(super) fn part<'a, T: Deserialize<'a>>(&'a self) -> Option<T> {
         serde_json::from_str(self.0.get()).ok()
     }
 }

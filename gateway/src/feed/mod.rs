@@ -32,7 +32,7 @@ use tokio::sync::watch;
 
 use crate::clock::Clock;
 
-pub(crate) use follow::{follow_cluster, follow_deliveries, follow_drones};
+pub(crate) use follow::{DISPATCHER_GRACE, follow_cluster, follow_deliveries, follow_drones};
 pub(crate) use latency::LatencySummary;
 pub(crate) use viewer::{EventsQuery, events};
 
@@ -100,6 +100,12 @@ impl Feed {
     pub(crate) fn with_drones<T>(&self, read: impl FnOnce(&[&Map<String, Value>]) -> T) -> Option<T> {
         let inner = self.lock();
         inner.mirror.is_whole().then(|| read(&inner.mirror.drones()))
+    }
+
+    /// The orders of a snapshot, as far as the objectives need them.
+    pub(crate) fn orders(&self) -> Vec<slo::Order> {
+        let records: Vec<Record> = self.lock().mirror.deliveries().into_iter().cloned().collect();
+        records.iter().filter_map(Record::part).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {

@@ -175,6 +175,8 @@ fn a_stream_that_is_cut_after_any_byte_goes_on_without_a_gap() {
             cluster: None,
             dispatching: None,
             city: None,
+            alerts: None,
+            out_of_service: None,
             has_quorum: true,
             error: None,
         });

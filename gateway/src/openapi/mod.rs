@@ -43,6 +43,7 @@ mod tests {
                 ("deliveries", "Orders and their progress"),
                 ("fleet", "Drones and zones"),
                 ("watching", "Statistics and events"),
+                ("alerts", "What is wrong now"),
                 cluster::TAG,
                 access::openapi::TAG,
             ],

@@ -5,6 +5,7 @@
     reason = "a panic in a test's helpers is the report, as it is in the tests"
 )]
 
+mod alerts;
 mod cancelling;
 mod city;
 mod cluster;

@@ -1,0 +1,120 @@
+// The gateway's alerts as lines of the banner. Many alerts of one kind share a line.
+
+import { clock, point, shortId } from "/dashboard/format.js";
+import { addWords, t } from "/dashboard/i18n.js";
+import { notice } from "/dashboard/notice.js";
+import { causeOf, request } from "/dashboard/request.js";
+
+addWords({
+  "alert.fleet_silent": ["The fleet is silent: no drone reports.", "La flotta tace: nessun drone dà notizie."],
+  "alert.silentSince": [
+    "The fleet is silent: no drone has reported since {time}.",
+    "La flotta tace: nessun drone dà notizie dalle {time}.",
+  ],
+  "alert.zone": ["{drone} is inside the no-fly zone “{zone}”.", "{drone} è nella zona con divieto di volo “{zone}”."],
+  "alert.drone_in_no_fly_zone": ["{drone} is inside a no-fly zone.", "{drone} è in una zona con divieto di volo."],
+  "alert.drone_in_no_fly_zone.many": ["Drones inside no-fly zones: {names}", "Droni in zone con divieto di volo: {names}"],
+  "alert.parcel_lost": [
+    "Parcel lost: order {order} with {drone}, position unknown.",
+    "Pacco perso: ordine {order} con {drone}, posizione ignota.",
+  ],
+  "alert.parcelAt": [
+    "Parcel lost: order {order} with {drone}, last seen at {position}.",
+    "Pacco perso: ordine {order} con {drone}, ultima posizione {position}.",
+  ],
+  "alert.moreParcels": ["Further lost parcels: {count}", "Altri pacchi persi: {count}"],
+  "alert.drone_lost": ["{drone} is lost: it has stopped reporting.", "{drone} è perso: non dà più notizie."],
+  "alert.invalid": [
+    "{drone} is lost: its telemetry is invalid ({detail}).",
+    "{drone} è perso: la sua telemetria non è valida ({detail}).",
+  ],
+  "alert.drone_lost.many": ["{count} drones are lost: {names}", "{count} droni sono persi: {names}"],
+  "alert.drone_stranded": [
+    "{drone} is stranded: its battery reaches no charger.",
+    "{drone} è bloccato: la batteria non basta per raggiungere una ricarica.",
+  ],
+  "alert.drone_stranded.many": ["{count} drones are stranded: {names}", "{count} droni sono bloccati: {names}"],
+  "alert.fleet_stopped": ["The fleet is out of service.", "La flotta è fuori servizio."],
+  "alert.stoppedFor": ["The fleet is out of service: {detail}", "La flotta è fuori servizio: {detail}"],
+  "alert.city_unusable": ["Problem with the city: {detail}", "Problema con la città: {detail}"],
+  "alert.andMore": ["{names} and {count} more", "{names} e altri {count}"],
+  "alert.acknowledge": ["Acknowledge", "Prendi atto"],
+  "alert.acknowledgeOrder": ["Acknowledge the lost parcel of order {order}", "Prendi atto del pacco perso dell’ordine {order}"],
+  "alert.acknowledged": ["The lost parcel of order {order} is acknowledged.", "Preso atto del pacco perso dell’ordine {order}."],
+  "alert.notAcknowledged": [
+    "The acknowledgement is not confirmed; try again ({why}).",
+    "La presa d’atto non è confermata; riprova ({why}).",
+  ],
+});
+
+/**
+ * @typedef {object} Line
+ * @property {string} key @property {string} text @property {string} href
+ * @property {object} [parcel] the alert that its button acknowledges
+ */
+
+/** For each kind: the field that allows a more exact sentence, and that sentence. */
+const EXACT = {
+  fleet_silent: ["reported_at", "alert.silentSince"],
+  drone_in_no_fly_zone: ["no_fly_zone", "alert.zone"],
+  parcel_lost: ["position", "alert.parcelAt"],
+  drone_lost: ["detail", "alert.invalid"],
+  fleet_stopped: ["detail", "alert.stoppedFor"],
+};
+
+const live = (values = {}) => `#live?${new URLSearchParams(values)}`;
+
+/** The order of a lost parcel, as people know it. */
+export const orderName = (alert) => alert.reference ?? shortId(alert.delivery_id);
+
+function sentence(alert) {
+  const [field, exact] = EXACT[alert.kind] ?? [];
+  const key = alert[field] ? exact : `alert.${alert.kind}`;
+  const text = t(key, {
+    drone: alert.drone_id,
+    zone: alert.no_fly_zone,
+    order: orderName(alert),
+    position: point(alert.position),
+    time: clock(alert.reported_at),
+    detail: alert.detail,
+  });
+  // A newer gateway may know more kinds than this page.
+  return text === key ? alert.message : text;
+}
+
+function lineOf(alert) {
+  const text = sentence(alert);
+  if (alert.kind === "parcel_lost") return { key: alert.id, text, href: live({ order: alert.delivery_id }), parcel: alert };
+  return { key: alert.kind, text, href: live(alert.drone_id ? { drone: alert.drone_id } : {}) };
+}
+
+function groupOf(kind, alerts, count) {
+  const nameOf = ({ drone_id: drone, no_fly_zone: zone }) => (zone ? `${drone} (${zone})` : drone);
+  const [shown, more] = [alerts.map(nameOf).join(", "), count - alerts.length];
+  const names = more ? t("alert.andMore", { names: shown, count: more }) : shown;
+  const href = live(kind === "drone_lost" ? { "fleet.status": "lost" } : { drone: alerts[0].drone_id });
+  return { key: kind, text: t(`alert.${kind}.many`, { count, names }), href };
+}
+
+/** The lines for the `alerts` of the event `cluster`, in the current language. @returns {Line[]} */
+export function alertLines({ counts, items }) {
+  return Object.entries(counts).flatMap(([kind, count]) => {
+    const alerts = items.filter((alert) => alert.kind === kind);
+    if (kind !== "parcel_lost") return [count === 1 ? lineOf(alerts[0]) : groupOf(kind, alerts, count)];
+    const more = count - alerts.length;
+    const rest = { key: kind, text: t("alert.moreParcels", { count: more }), href: live({ "orders.status": "failed" }) };
+    return [...alerts.map(lineOf), ...(more ? [rest] : [])];
+  });
+}
+
+/** After a success the button stays disabled until its line goes, so that a double click does not hit the next parcel. */
+export async function acknowledge(alert, control) {
+  control.disabled = true;
+  try {
+    await request(`/alerts/${encodeURIComponent(alert.id)}/acknowledge`, { method: "POST" });
+    notice(() => t("alert.acknowledged", { order: orderName(alert) }));
+  } catch (error) {
+    control.disabled = false;
+    notice(() => t("alert.notAcknowledged", { why: causeOf(error) }));
+  }
+}

@@ -1,0 +1,183 @@
+//! Keeps the stored alerts in line with what the gateway observes.
+//!
+//! A gateway writes only while it holds a lock, and keeps that for as long as an alert lasts. So two gateways that see the fleet differently
+//! do not take turns at raising and ending one alert. While all is well, nobody holds the lock and nothing is written.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use domain::alert::{Alert, AlertId, AlertKind, KEEP_ENDED};
+use domain::keys::{self, ALERTS_LOCK};
+use kv_api::MAX_BATCH_OPS;
+use kv_client::{BatchOp, KvError, LockGuard, Versioned, op};
+use service::http::ApiError;
+use service::metrics::Metrics;
+use service::metrics::prometheus_client::metrics::family::Family;
+use service::metrics::prometheus_client::metrics::gauge::Gauge;
+use service::{Heartbeat, Shutdown};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::board::Reading;
+use super::plan::Plan;
+use crate::app::App;
+use crate::error::api_error;
+
+/// Time between two rounds.
+const ROUND_PAUSE: Duration = Duration::from_millis(500);
+/// How long the lock outlives a gateway that has crashed.
+const LOCK_TTL: Duration = Duration::from_secs(2);
+/// A read that takes longer counts as an outage, because drones could not report either.
+const READ_SLOW: Duration = Duration::from_secs(2);
+/// Most alerts that one round raises, ends or moves. The next round continues.
+const CHANGES_MAX: usize = MAX_BATCH_OPS / 2;
+/// The kinds that only a request computes. The metrics of their own programs cover them.
+const UNMEASURED: [AlertKind; 3] = [
+    AlertKind::KvUnavailable,
+    AlertKind::NoDispatcher,
+    AlertKind::PromiseBroken,
+];
+
+/// The background loop of the alerts.
+pub(crate) struct Keeper {
+    app: Arc<App>,
+    lock: Option<LockGuard>,
+    gauges: Family<[(&'static str, &'static str); 1], Gauge>,
+}
+
+impl Keeper {
+    pub(crate) fn new(app: Arc<App>, metrics: &Metrics) -> Self {
+        let help = "Alerts that last, by kind; all gateways show the same";
+        Self {
+            app,
+            lock: None,
+            gauges: metrics.register("alerts", help, Family::default()),
+        }
+    }
+
+    /// Runs rounds until `shutdown`.
+    pub(crate) async fn run(mut self, beat: Heartbeat, shutdown: Shutdown) {
+        // The gateway accepts orders without alerts, so this check is healthy from the start.
+        beat.ok();
+        while let Some(outcome) = shutdown.token().run_until_cancelled(self.round()).await {
+            match outcome {
+                Ok(()) => beat.ok(),
+                Err(error) => {
+                    self.app.reports.note_outage();
+                    beat.failed(error.detail);
+                }
+            }
+            shutdown.sleep(ROUND_PAUSE).await;
+        }
+    }
+
+    async fn round(&mut self) -> Result<(), ApiError> {
+        let began = Instant::now();
+        let reading = self.app.alerts.read().await?;
+        if began.elapsed() > READ_SLOW {
+            self.app.reports.note_outage();
+        }
+        self.app.reports.adopt(reading.lasting());
+        self.measure(&reading);
+        let written = async {
+            self.align(&reading).await?;
+            self.move_ended(&reading).await
+        };
+        written.await.map_err(|error| api_error(&error))
+    }
+
+    fn measure(&self, reading: &Reading) {
+        let counts = self.app.alerts.list(reading, &[], 0, |_| true).counts;
+        for kind in AlertKind::ALL.into_iter().filter(|kind| !UNMEASURED.contains(kind)) {
+            let count = counts
+                .get(&kind)
+                .map_or(0, |count| i64::try_from(*count).unwrap_or(i64::MAX));
+            self.gauges.get_or_create(&[("kind", kind.name())]).set(count);
+        }
+    }
+
+    fn plan(&self, reading: &Reading) -> Plan {
+        let plan = self
+            .app
+            .reports
+            .judged(|fleet, now| Plan::new(&reading.stored, fleet, now));
+        plan.unwrap_or_default()
+    }
+
+    /// Raises and ends alerts, unless another gateway is in charge.
+    async fn align(&mut self, reading: &Reading) -> Result<(), KvError> {
+        let plan = self.plan(reading);
+        let stays_in_charge = plan.has_lasting && self.lock.is_some();
+        if plan.is_empty() && !stays_in_charge {
+            self.lock = None;
+            return Ok(());
+        }
+        if !self.hold_lock().await? || plan.is_empty() {
+            return Ok(());
+        }
+        self.app.reports.refresh(&self.app.kv).await?;
+        self.write(self.plan(reading)).await
+    }
+
+    /// Takes or renews the lock. Returns whether this gateway holds it.
+    async fn hold_lock(&mut self) -> Result<bool, KvError> {
+        if let Some(lock) = &mut self.lock
+            && lock.renew(LOCK_TTL).await?
+        {
+            return Ok(true);
+        }
+        self.lock = self.app.kv.lock(ALERTS_LOCK, "gateway", LOCK_TTL).await?.guard();
+        Ok(self.lock.is_some())
+    }
+
+    /// Each write is a compare-and-swap, so one from an outdated reading has no effect.
+    async fn write(&self, plan: Plan) -> Result<(), KvError> {
+        let now = self.app.now();
+        let raised = plan.raise.into_iter().take(CHANGES_MAX).map(|(key, alert)| {
+            let (id, since) = (AlertId(Uuid::now_v7().to_string()), Some(now));
+            (key, None, Alert { id, since, ..alert })
+        });
+        let ended = plan.end.into_iter().take(CHANGES_MAX);
+        let ended = ended.map(|found| (found.key, Some(found.version), found.value.ended(now)));
+        let changes: Vec<_> = raised.chain(ended).collect();
+        let ops = changes
+            .iter()
+            .map(|(key, version, alert)| op::cas(key, version.as_ref(), alert));
+        let results = self.app.kv.batch(ops.collect::<Result<_, _>>()?, false).await?;
+        for ((.., alert), result) in changes.iter().zip(results) {
+            if result.into_swap()?.is_done() {
+                log(alert);
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves ended alerts to keys that expire. Repeating that is harmless, so it needs no lock.
+    async fn move_ended(&self, reading: &Reading) -> Result<(), KvError> {
+        let ended = reading.stored.iter().filter(|found| found.value.ended_at.is_some());
+        let ended: Vec<&Versioned<Alert>> = ended.take(CHANGES_MAX).collect();
+        let copies = ended.iter().map(|found| expiring_copy(&found.value));
+        for result in self.app.kv.batch(copies.collect::<Result<_, _>>()?, false).await? {
+            result.check()?;
+        }
+        let deletes = ended.iter().map(|found| op::delete_version(&found.key, &found.version));
+        self.app.kv.batch(deletes.collect(), false).await.map(drop)
+    }
+}
+
+fn expiring_copy(alert: &Alert) -> Result<BatchOp, KvError> {
+    let mut put = op::put(keys::ended_alert(&alert.id.0), alert)?;
+    if let BatchOp::Put { ttl_sec, .. } = &mut put {
+        *ttl_sec = Some(KEEP_ENDED.as_secs_f64());
+    }
+    Ok(put)
+}
+
+fn log(alert: &Alert) {
+    let (id, kind, drone) = (&alert.id.0, alert.kind.name(), alert.drone_id.as_deref());
+    if alert.ended_at.is_some() {
+        tracing::info!(id, kind, drone, "alert ended");
+    } else {
+        tracing::warn!(id, kind, drone, zone = alert.no_fly_zone.as_deref(), "alert raised");
+    }
+}

@@ -1,0 +1,140 @@
+//! Compares the stored alerts with what the gateway observes: which must be raised, and which have ended.
+
+use std::collections::{BTreeMap, HashSet};
+
+use domain::alert::{Alert, AlertKind};
+use domain::drone::DroneStatus;
+use domain::keys;
+use kv_client::Versioned;
+
+use super::contact::{Contact, Now, Visit};
+use super::fleet::{Fleet, Voice};
+use crate::hash::stable_hash;
+
+/// A visit to a zone raises an alert for this long, seconds. It is shorter than a visit lingers, so that a gateway that saw the drone a
+/// little later does not raise the alert again after another has ended it.
+const VISIT_RAISES_SEC: f64 = 2.5;
+
+/// The kinds that gateways raise and end.
+const OBSERVED: [AlertKind; 4] = [
+    AlertKind::FleetSilent,
+    AlertKind::DroneInNoFlyZone,
+    AlertKind::DroneLost,
+    AlertKind::DroneStranded,
+];
+
+/// What must change in the KV.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    /// New alerts by key. They have no ids yet.
+    pub(super) raise: BTreeMap<String, Alert>,
+    pub(super) end: Vec<Versioned<Alert>>,
+    /// Whether an alert of an observed kind lasts.
+    pub(super) has_lasting: bool,
+}
+
+/// What is wrong now.
+#[derive(Default)]
+struct Findings {
+    /// Alerts by key.
+    present: BTreeMap<String, Alert>,
+    /// The keys of alerts that are not raised now, but have not ended either.
+    lingering: HashSet<String>,
+}
+
+impl Plan {
+    /// `stored`: all records below [`keys::OPEN_ALERT_PREFIX`].
+    pub(super) fn new(stored: &[Versioned<Alert>], fleet: &Fleet, now: Now) -> Self {
+        let mut findings = Findings::default();
+        let silence = stored.iter().find(|found| found.value.kind == AlertKind::FleetSilent);
+        findings.add_fleet(fleet, silence.and_then(|found| found.value.since), now);
+        for (id, contact) in &fleet.contacts {
+            findings.add_drone(id, contact, now);
+        }
+        let mut plan = Self::default();
+        for found in stored.iter().filter(|found| OBSERVED.contains(&found.value.kind)) {
+            let lasts = findings.present.remove(&found.key).is_some() || findings.lingering.contains(&found.key);
+            match (found.value.ended_at, lasts) {
+                (None, true) => plan.has_lasting = true,
+                (None, false) => plan.end.push(found.clone()),
+                // Its key is free once it has been moved.
+                (Some(_), _) => {}
+            }
+        }
+        plan.raise = findings.present;
+        plan
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.raise.is_empty() && self.end.is_empty()
+    }
+}
+
+impl Findings {
+    /// `silent_since`: the start of the stored alert. Only a later report ends it, so a restarted gateway leaves it alone.
+    fn add_fleet(&mut self, fleet: &Fleet, silent_since: Option<f64>, now: Now) {
+        let key = keys::open_alert(AlertKind::FleetSilent.name(), "all");
+        match fleet.voice(now) {
+            Voice::Silent => {
+                let alert = Alert {
+                    reported_at: fleet.reported_at(),
+                    ..Alert::new(AlertKind::FleetSilent, "The fleet is silent: no drone reports.")
+                };
+                self.present.insert(key, alert);
+            }
+            Voice::NotExpected => {}
+            Voice::Heard(at) if silent_since.is_none_or(|since| at > since) => {}
+            Voice::Heard(_) | Voice::Unknown => drop(self.lingering.insert(key)),
+        }
+    }
+
+    fn add_drone(&mut self, id: &str, contact: &Contact, now: Now) {
+        let state = &contact.state;
+        let about = |kind, message: String| Alert {
+            drone_id: Some(id.to_owned()),
+            position: contact.position(),
+            reported_at: contact.reported_at,
+            ..Alert::new(kind, message)
+        };
+        // An operator who has taken the drone out of service knows of it already.
+        let is_known = state.out_of_service.as_ref().is_some_and(|mark| !mark.fleet);
+        if state.status == Some(DroneStatus::Lost) && !is_known {
+            let cause = state.telemetry_error.as_deref().unwrap_or("it has stopped reporting");
+            let alert = Alert {
+                detail: state.telemetry_error.clone(),
+                ..about(AlertKind::DroneLost, format!("{id} is lost: {cause}."))
+            };
+            self.present.insert(key_of(alert.kind, id, None), alert);
+        } else if state.is_stranded && !is_known {
+            let message = format!("{id} is stranded: its battery reaches no charger.");
+            let alert = about(AlertKind::DroneStranded, message);
+            self.present.insert(key_of(alert.kind, id, None), alert);
+        }
+        for visit in &contact.visits {
+            let key = key_of(AlertKind::DroneInNoFlyZone, id, visit.zone_name.as_deref());
+            if now.steady_sec - visit.at_sec > VISIT_RAISES_SEC {
+                self.lingering.insert(key);
+                continue;
+            }
+            let alert = Alert {
+                position: Some(visit.pos),
+                no_fly_zone: visit.zone_name.clone(),
+                ..about(AlertKind::DroneInNoFlyZone, inside(id, visit))
+            };
+            self.present.insert(key, alert);
+        }
+    }
+}
+
+fn inside(id: &str, visit: &Visit) -> String {
+    match &visit.zone_name {
+        Some(name) => format!("{id} is inside the no-fly zone \"{name}\"."),
+        None => format!("{id} is inside a no-fly zone."),
+    }
+}
+
+/// Ids and names are hashed, because they may be too long for a key.
+fn key_of(kind: AlertKind, drone_id: &str, zone_name: Option<&str>) -> String {
+    let subject = format!("{drone_id}\n{}", zone_name.unwrap_or_default());
+    keys::open_alert(kind.name(), &stable_hash(subject.as_bytes()))
+}

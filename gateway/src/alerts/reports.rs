@@ -1,0 +1,195 @@
+//! The gateway's view of the drones' reports, shared by the change feed, the reads of drones, and the alerts.
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use domain::alert::{Alert, AlertKind};
+use domain::drone::DroneStatus;
+use domain::keys::{self, DRONE_PREFIX};
+use domain::telemetry::screen;
+use kv_client::{Kv, KvError, Version};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Map, Value};
+use tokio::time::Instant;
+
+use super::contact::{Contact, Now, State};
+use super::fleet::{DRONES_MAX, Fleet, locate};
+use crate::clock::Clock;
+use crate::zones::Zones;
+
+/// A drone's record after [`screen`].
+type Record = Map<String, Value>;
+
+/// When a drone last reported.
+#[derive(Debug, Clone, Copy, Default, Serialize, JsonSchema)]
+pub(crate) struct LastReport {
+    /// When it last sent valid telemetry, in Unix seconds of the gateway's clock; absent if that is not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    reported_at: Option<f64>,
+    /// Present while it is lost, its report is overdue, or the whole fleet is silent. Its position may then be old.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    silent: bool,
+}
+
+/// The drones' reports.
+pub(crate) struct Reports {
+    fleet: Mutex<Fleet>,
+    /// Whether the drones have been read.
+    is_loaded: AtomicBool,
+    /// Whether the KV has an alert for a silent fleet.
+    is_fleet_silent: AtomicBool,
+    zones: Arc<Zones>,
+    clock: Clock,
+    started: Instant,
+}
+
+impl Reports {
+    /// `silent_sec`: the longest time between two reports of a drone.
+    pub(crate) fn new(silent_sec: f64, zones: Arc<Zones>, clock: Clock) -> Self {
+        let now = Now {
+            unix_sec: clock(),
+            steady_sec: 0.0,
+        };
+        Self {
+            fleet: Mutex::new(Fleet::new(silent_sec, now)),
+            is_loaded: AtomicBool::new(false),
+            is_fleet_silent: AtomicBool::new(false),
+            zones,
+            clock,
+            started: Instant::now(),
+        }
+    }
+
+    /// Takes all drones from a scan, and adds `reported_at` to their records.
+    pub(crate) fn load(&self, drones: &mut [(String, Version, Record)]) {
+        let (mut fleet, now) = self.lock();
+        let ids: HashSet<&str> = drones.iter().map(|(id, ..)| id.as_str()).collect();
+        fleet.contacts.retain(|id, _| ids.contains(id.as_str()));
+        for (id, version, record) in drones {
+            if !fleet.update(id, version, || State::of(record), now) {
+                fleet.add(id, Contact::new(version, State::of(record), now), now);
+            }
+            stamp(record, fleet.contacts.get(id));
+        }
+        self.is_loaded.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes a change from the feed, and adds `reported_at` to the record.
+    pub(crate) fn note(&self, id: &str, version: &Version, mut record: Record) -> Record {
+        let zones = self.zones.is_read().then(|| self.zones.known());
+        let (mut fleet, now) = self.lock();
+        if !fleet.update(id, version, || State::of(&record), now) {
+            fleet.add(id, Contact::created(version, State::of(&record), now), now);
+        }
+        // Each position is tested, because a drone can cross a zone between two rounds of the keeper.
+        if let (Some(contact), Some(zones)) = (fleet.contacts.get_mut(id), zones) {
+            locate(contact, &zones.no_fly, now);
+        }
+        stamp(&mut record, fleet.contacts.get(id));
+        record
+    }
+
+    /// Notes that a drone was deleted.
+    pub(crate) fn forget(&self, id: &str) {
+        self.lock().0.contacts.remove(id);
+    }
+
+    /// When a drone last reported, given a record that was just read and may be ahead of the feed. An unknown drone is not added, because
+    /// it may have been deleted since.
+    pub(crate) fn last_report(&self, id: &str, version: &Version, record: &Record) -> LastReport {
+        let (mut fleet, now) = self.lock();
+        fleet.update(id, version, || State::of(record), now);
+        let Some(contact) = fleet.contacts.get(id) else {
+            let reported_at = Contact::new(version, State::of(record), now).reported_at;
+            let silent = false;
+            return LastReport { reported_at, silent };
+        };
+        let is_missed = contact.expected_sec.is_some() && self.is_fleet_silent.load(Ordering::Relaxed);
+        LastReport {
+            reported_at: contact.reported_at,
+            silent: is_missed || contact.state.status == Some(DroneStatus::Lost) || fleet.is_silent(contact, now),
+        }
+    }
+
+    /// Reads the drones from the KV, so that a change feed that lags is not mistaken for silence.
+    pub(super) async fn refresh(&self, kv: &Kv) -> Result<(), KvError> {
+        let page = kv.scan_all::<Record>(DRONE_PREFIX, DRONES_MAX).await?;
+        let (mut fleet, now) = self.lock();
+        for item in page.into_good() {
+            let id = keys::drone_id(&item.key).unwrap_or_default();
+            fleet.update(id, &item.version, || State::of(&screen(id, item.value)), now);
+        }
+        Ok(())
+    }
+
+    /// Takes from the stored alerts what another gateway saw before this one started.
+    pub(super) fn adopt<'a>(&self, alerts: impl Iterator<Item = &'a Alert>) {
+        let (mut fleet, mut is_fleet_silent) = (self.lock().0, false);
+        for alert in alerts {
+            is_fleet_silent |= alert.kind == AlertKind::FleetSilent;
+            let lost = alert.drone_id.as_ref().filter(|_| alert.kind == AlertKind::DroneLost);
+            let unheard = lost.and_then(|id| fleet.contacts.get_mut(id));
+            if let Some(contact) = unheard.filter(|contact| contact.heard_sec.is_none()) {
+                contact.reported_at = alert.reported_at;
+            }
+        }
+        self.is_fleet_silent.store(is_fleet_silent, Ordering::Relaxed);
+    }
+
+    /// Notes that the KV has failed just now.
+    pub(super) fn note_outage(&self) {
+        let (mut fleet, now) = self.lock();
+        fleet.note_outage(now);
+    }
+
+    /// For how long the KV has responded, seconds.
+    pub(super) fn observed_for_sec(&self) -> f64 {
+        let (fleet, now) = self.lock();
+        fleet.observed_for_sec(now)
+    }
+
+    /// Calls `judge` with the fleet. `None` until the drones and the city have been read.
+    pub(super) fn judged<T>(&self, judge: impl FnOnce(&Fleet, Now) -> T) -> Option<T> {
+        if !self.is_loaded.load(Ordering::Relaxed) || !self.zones.is_read() {
+            return None;
+        }
+        let zones = self.zones.known();
+        let (mut fleet, now) = self.lock();
+        // A zone may begin to apply, or the city may change, while a drone stands still.
+        for contact in fleet.contacts.values_mut() {
+            locate(contact, &zones.no_fly, now);
+        }
+        Some(judge(&fleet, now))
+    }
+
+    fn lock(&self) -> (MutexGuard<'_, Fleet>, Now) {
+        // Every operation leaves the state consistent, so a poisoned lock is still good.
+        let fleet = self.fleet.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Now {
+            unix_sec: (self.clock)(),
+            steady_sec: self.started.elapsed().as_secs_f64(),
+        };
+        (fleet, now)
+    }
+}
+
+impl LastReport {
+    /// Removes the fields with these names from a stored record, so that a drone cannot set them.
+    pub(crate) fn clear(record: &mut Record) {
+        record.remove("reported_at");
+        record.remove("silent");
+    }
+}
+
+/// Prepares a record for the event stream, which sends each changed field of each drone several times a second. So the time has whole
+/// seconds, and the announcement is left out.
+fn stamp(record: &mut Record, contact: Option<&Contact>) {
+    LastReport::clear(record);
+    record.remove("next_report_at");
+    if let Some(at) = contact.and_then(|contact| contact.reported_at) {
+        record.insert("reported_at".to_owned(), at.round().into());
+    }
+}

@@ -1,0 +1,134 @@
+//! `/alerts` with several gateways, across restarts and outages.
+
+use domain::alert::{Alert, AlertId, AlertKind, lost_parcel_key};
+use domain::drone::{Drone, DroneStatus};
+use domain::keys;
+use domain::zones::ZonesConfig;
+use kv_client::testing::{FakeKv, Fault};
+use serde_json::{Value, json};
+
+use crate::world::{World, answer};
+
+fn set_drone(kv: &FakeKv, number: u32, status: DroneStatus, seen_at: f64) {
+    let drone = Drone {
+        status,
+        seen_at: Some(seen_at),
+        ..Drone::new(number, &ZonesConfig::rome(2, 2).unwrap())
+    };
+    kv.set(&keys::drone(&drone.id), &drone);
+}
+
+/// Waits until the list has so many alerts. Returns it.
+async fn until_count(world: &World, query: &str, count: usize) -> Value {
+    let path = format!("/alerts?{query}");
+    let has_count = async || world.get(&path).await.1["count"] == count;
+    world.until(&format!("{path} has {count}"), has_count).await;
+    world.get(&path).await.1
+}
+
+async fn acknowledge(world: &World, id: &str) -> (u16, Value) {
+    let request = world.client.post(world.url(&format!("/alerts/{id}/acknowledge")));
+    answer(request.send().await.unwrap()).await
+}
+
+#[tokio::test]
+async fn gateways_agree_on_one_alert_for_a_silent_fleet_which_outlasts_them() {
+    let (kv, flags) = (FakeKv::start().await, ["--drone-silent-sec=1"]);
+    set_drone(&kv, 1, DroneStatus::Idle, 5.0);
+    let world = World::on(kv, 3, &flags).await;
+    let raised = until_count(&world, "kind=fleet_silent", 1).await;
+    for url in &world.urls {
+        let response = world.client.get(format!("{url}/alerts?kind=fleet_silent")).send().await;
+        assert_eq!(answer(response.unwrap()).await.1, raised);
+    }
+    let id = raised["items"][0]["id"].as_str().unwrap();
+    assert_eq!(acknowledge(&world, id).await.0, 409);
+
+    let world = World::on(world.stop().await, 2, &["--drone-silent-sec=600"]).await;
+    let is_silent = async || world.get("/drones/drone-1").await.1["silent"] == true;
+    world.until("the new gateway knows of the silence", is_silent).await;
+    assert_eq!(world.get("/alerts?kind=fleet_silent").await.1, raised);
+    let before = service::clock::unix_sec();
+    set_drone(&world.kv, 1, DroneStatus::Idle, 6.0);
+    assert!(world.get("/drones/drone-1").await.1["reported_at"].as_f64().unwrap() >= before);
+    until_count(&world, "kind=fleet_silent", 0).await;
+    let ended = until_count(&world, "ended=true", 1).await;
+    assert_eq!(world.get(&format!("/alerts/{id}")).await.1, ended["items"][0]);
+}
+
+#[tokio::test]
+async fn a_thousand_lost_drones_are_counted_and_a_few_listed() {
+    let kv = FakeKv::start().await;
+    (1..=1_000).for_each(|number| set_drone(&kv, number, DroneStatus::Lost, 5.0));
+    let world = World::on(kv, 2, &[]).await;
+    let is_measured = async || {
+        let metrics = world.client.get(world.url("/metrics")).send().await.unwrap();
+        metrics
+            .text()
+            .await
+            .unwrap()
+            .contains("gateway_alerts{kind=\"drone_lost\"} 1000\n")
+    };
+    world.until("all are counted", is_measured).await;
+    let list = until_count(&world, "kind=drone_lost", 1_000).await;
+    assert_eq!(list["items"].as_array().unwrap().len(), 20);
+    for query in ["limit=1001", "limit=x", "kind=lost", "ended=perhaps"] {
+        let (status, error) = world.get(&format!("/alerts?{query}")).await;
+        let field = query.split('=').next().unwrap();
+        assert!(
+            status == 422 && error["detail"].as_str().unwrap().contains(field),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_lost_parcel_stays_without_its_order_and_the_kv_until_it_is_acknowledged() {
+    let world = World::start().await;
+    let alert = Alert {
+        id: AlertId("order-1".to_owned()),
+        ..Alert::new(AlertKind::ParcelLost, "Lost.")
+    };
+    world.kv.set(&lost_parcel_key(&alert.id), &alert);
+    let ancient = json!({"id": "00-a", "status": "failed", "reason": "drone_lost", "timestamp": 1});
+    world.kv.set("delivery:00-a", &ancient);
+    assert_eq!(world.get("/alerts?kind=parcel_lost").await.1["items"], json!([alert]));
+
+    world.kv.outage(Some(Fault::Unavailable));
+    let (status, list) = world.get("/alerts").await;
+    assert_eq!(
+        (status, &list["counts"]),
+        (200, &json!({"kv_unavailable": 1, "parcel_lost": 1}))
+    );
+    assert_eq!(acknowledge(&world, "order-1").await.0, 503);
+    world.kv.outage(None);
+
+    let (status, first) = acknowledge(&world, "order-1").await;
+    assert_eq!((status, &first["acknowledged"]["by"]), (200, &json!("default")));
+    assert_eq!(world.get("/alerts?kind=parcel_lost").await.1["count"], 0);
+    let is_moved = async || world.kv.value(&lost_parcel_key(&alert.id)).is_none();
+    world.until("it has moved", is_moved).await;
+    assert_eq!(acknowledge(&world, "order-1").await, (200, first));
+    assert_eq!(acknowledge(&world, "00-a").await.0, 404);
+}
+
+#[tokio::test]
+async fn the_list_has_the_other_causes_of_the_banner() {
+    let late = service::clock::unix_sec() - 600.0;
+    let world = World::prepared(&[], |kv| {
+        kv.set(keys::FLEET_OUT_OF_SERVICE, &json!({"since": 7, "reason": "storm"}));
+        for number in 0..20 {
+            let order = json!({"id": number.to_string(), "status": "pending", "timestamp": late});
+            kv.set(&format!("delivery:{number}"), &order);
+        }
+    })
+    .await;
+    world.kv.set(keys::ZONES_CONFIG, "no city");
+    let list = until_count(&world, "", 4).await;
+    let counts = json!({"no_dispatcher": 1, "fleet_stopped": 1, "city_unusable": 1, "promise_broken": 1});
+    assert_eq!(list["counts"], counts);
+    assert_eq!(list["items"][1]["message"], "The fleet is out of service: storm");
+    world.kv.silence_nodes(2);
+    let list = until_count(&world, "kind=kv_unavailable", 1).await;
+    assert_eq!(list["items"][0]["detail"], "only 1 of 3 KV nodes respond");
+}
