@@ -41,6 +41,8 @@ pub enum Command {
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Audit(Box<operator_tools::audit::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Alerts(Box<operator_tools::alerts::Args>),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Certs(Box<operator_tools::certs::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     City(Box<operator_tools::city::Args>),

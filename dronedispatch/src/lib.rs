@@ -5,7 +5,7 @@
 //!   loopback interface like separate programs, and use the in-process bus or RabbitMQ.
 //! - `bench kv` measures the KV beside etcd and Redis (crate `kv-bench`).
 //! - `simulate` compares dispatch policies under a virtual clock (crate `dispatch-bench`).
-//! - `backup`, `restore`, `key`, `audit`, `certs`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`, `top` and `workflow`
+//! - `backup`, `restore`, `key`, `audit`, `alerts`, `certs`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`, `top` and `workflow`
 //!   are the operator's tools (crate `operator-tools`).
 //!
 //! Modules:
@@ -48,6 +48,7 @@ pub fn main() -> ExitCode {
         Command::Restore(args) => return operator_tools::backup::restore(&args),
         Command::Key(args) => return operator_tools::keys::main(&args),
         Command::Audit(args) => return operator_tools::audit::main(&args),
+        Command::Alerts(args) => return operator_tools::alerts::main(&args),
         Command::Certs(args) => return operator_tools::certs::main(&args),
         Command::City(args) => return operator_tools::city::main(&args),
         Command::Doctor(args) => return operator_tools::doctor::main(&args),

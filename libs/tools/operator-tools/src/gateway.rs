@@ -41,6 +41,20 @@ pub struct Orders {
     pub now_sec: f64,
 }
 
+/// A response to `GET` other than 200.
+#[derive(Debug, thiserror::Error)]
+#[error("GET {url} was answered with {status}: {text}")]
+struct Rejected {
+    url: String,
+    status: StatusCode,
+    text: String,
+}
+
+/// The status of the response that caused an error of [`Gateway::get`]; `None` if there was none, or it was 200.
+pub(crate) fn status_of(error: &anyhow::Error) -> Option<StatusCode> {
+    error.downcast_ref::<Rejected>().map(|rejected| rejected.status)
+}
+
 #[derive(Deserialize)]
 struct Page {
     items: Vec<Order>,
@@ -169,7 +183,8 @@ impl Gateway {
             .with_context(|| format!("the answer to GET {}{path} broke off", self.shown))?;
         if status != StatusCode::OK {
             let text: String = String::from_utf8_lossy(&body).chars().take(300).collect();
-            bail!("GET {}{path} was answered with {status}: {text}", self.shown);
+            let url = format!("{}{path}", self.shown);
+            bail!(Rejected { url, status, text });
         }
         Ok(body)
     }

@@ -9,10 +9,11 @@
 //! - [`slo`]: checks service level objectives. [`slo_watch`]: requests, errors and percentiles per interval.
 //! - [`receive`]: a receiver of webhooks.
 //! - [`workflow`]: starts and watches workflows.
-//! - [`top`]: the main figures of the dashboard in a terminal.
+//! - [`top`]: the main figures of the dashboard in a terminal. [`alerts`]: what is wrong now.
 //! - [`ports`]: where the services listen. [`compose`]: calls Compose. [`gateway`]: reads from a gateway. [`screen`]:
 //!   output.
 
+pub mod alerts;
 pub mod audit;
 pub mod backup;
 pub mod certs;

@@ -53,6 +53,8 @@ impl Contents {
                 self.api_keys
                     .extend(key.strip_prefix(API_KEY_PREFIX).map(str::to_owned));
             }
+        } else if key.starts_with(keys::ALERT_PREFIX) {
+            // Gateways raise alerts on empty disks too, and ended ones expire. Having none is no sign of a loss.
         } else if OWN_KEYS.contains(&key) || OWN_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {
             self.has_fleet = true;
         } else if key.starts_with(keys::DELIVERY_PREFIX) || key == keys::REMOVED_DELIVERIES {
@@ -136,6 +138,9 @@ mod tests {
         assert_eq!(fresh.lacks(&good), ["orders", "other keys", "API keys", "workflows"]);
         assert_eq!(of(&[]).lacks(&fresh), ["zones or drones"]);
         assert!(good.lacks(&fresh).is_empty() && good.lacks(&good).is_empty());
+        let alerted = of(&["alert:open:fleet_silent:0", "drone:drone-1"]);
+        assert_eq!(alerted.lacks(&good), fresh.lacks(&good));
+        assert!(fresh.lacks(&alerted).is_empty());
         let archived = of(&[keys::REMOVED_DELIVERIES]);
         assert!(archived.lacks(&of(&["delivery:1"])).is_empty());
     }

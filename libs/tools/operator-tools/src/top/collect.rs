@@ -4,11 +4,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::Context as _;
+use domain::control::OutOfService;
 use http_client::Credentials;
 use kv_api::{RingPhase, RingStatus};
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::time::Instant;
 
+use super::trouble::Trouble;
 use crate::gateway::Gateway;
 
 /// The number of newest orders that are read.
@@ -31,6 +34,9 @@ pub(super) struct Snapshot {
     pub(super) found: Option<Vec<Order>>,
     pub(super) cluster: Option<Cluster>,
     pub(super) traffic: Option<Traffic>,
+    pub(super) trouble: Trouble,
+    /// How long `GET /stats` took, if it succeeded.
+    pub(super) response_ms: Option<f64>,
     /// Which services did not answer, and why.
     pub(super) errors: Vec<String>,
 }
@@ -41,16 +47,23 @@ pub(super) struct Stats {
     pub(super) deliveries: BTreeMap<String, Value>,
 }
 
-#[derive(Debug, Clone, Deserialize)]
+/// A drone with invalid telemetry lacks the fields that cannot be used.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
 pub(super) struct Drone {
     pub(super) id: String,
-    pub(super) status: String,
-    pub(super) battery: f64,
+    pub(super) status: Option<String>,
+    pub(super) battery: Option<f64>,
     #[serde(rename = "type")]
     pub(super) kind: Option<String>,
     pub(super) zone: Option<String>,
     pub(super) pos: Option<Point>,
     pub(super) current_delivery: Option<String>,
+    pub(super) reported_at: Option<f64>,
+    pub(super) silent: bool,
+    pub(super) stranded: bool,
+    pub(super) telemetry_error: Option<String>,
+    pub(super) out_of_service: Option<OutOfService>,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -118,16 +131,21 @@ impl Collector {
     /// The current answers of all services.
     pub(super) async fn collect(&self) -> Snapshot {
         let newest = format!("/deliveries?limit={ORDERS_READ}");
-        let (stats, drones, orders, cluster, traffic) = tokio::join!(
-            self.lb.get::<Stats>("/stats"),
+        let began = Instant::now();
+        let ((stats, took), drones, orders, cluster, traffic, (trouble, no_alerts)) = tokio::join!(
+            async { (self.lb.get::<Stats>("/stats").await, began.elapsed()) },
             self.lb.get::<Items<Drone>>("/drones"),
             self.lb.get::<Items<Order>>(&newest),
             self.kvfront.get::<Cluster>("/cluster"),
             self.traffic(),
+            Trouble::collect(&self.lb),
         );
         let mut errors = Vec::new();
         let mut note = |error: anyhow::Error| errors.push(format!("{error:#}"));
+        no_alerts.into_iter().for_each(&mut note);
         let mut snapshot = Snapshot {
+            trouble,
+            response_ms: stats.is_ok().then_some(took.as_secs_f64() * 1_000.0),
             stats: stats.map_err(&mut note).ok(),
             drones: drones.map_err(&mut note).map(|list| list.items).unwrap_or_default(),
             newest: orders.map_err(&mut note).map(|list| list.items).unwrap_or_default(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use domain::alert::AlertList;
 use kv_api::NodeRole;
 use serde::Serialize;
 use slo::histogram::Histogram;
@@ -32,6 +33,9 @@ pub(super) struct Dashboard {
     cluster: Option<Cluster>,
     traffic: Option<Rates>,
     newest: Vec<OrderRow>,
+    alerts: Option<AlertList>,
+    /// The lines of the dashboard's banner.
+    pub(super) trouble: Vec<String>,
     /// Services that did not answer.
     pub(super) errors: Vec<String>,
 }
@@ -57,6 +61,8 @@ struct Fleet {
     battery_mean_pct: Option<f64>,
     battery_min_pct: Option<f64>,
     battery_min_drone: Option<String>,
+    /// When each drone last reported, Unix seconds.
+    reported_at: BTreeMap<String, f64>,
 }
 
 /// Requests through lb.
@@ -103,6 +109,8 @@ impl Dashboard {
                 .take(orders)
                 .map(shown)
                 .collect(),
+            alerts: snapshot.trouble.alerts.clone(),
+            trouble: snapshot.trouble.lines(),
             errors: snapshot.errors.clone(),
         }
     }
@@ -113,7 +121,7 @@ impl Dashboard {
         if let Some(orders) = &self.orders {
             orders.write(&mut text);
         }
-        self.fleet.write(&mut text);
+        self.fleet.write(self.now, &mut text);
         if let Some(cluster) = &self.cluster {
             write_cluster(cluster, &mut text);
         }
@@ -176,7 +184,11 @@ impl Dashboard {
 
     /// Everything, as plain lines.
     pub(super) fn text(&self) -> String {
-        let mut text = self.summary();
+        let mut text = String::new();
+        for line in &self.trouble {
+            let _ = writeln!(text, "! {line}");
+        }
+        text.push_str(&self.summary());
         if !self.newest.is_empty() {
             let _ = writeln!(
                 text,
@@ -277,20 +289,25 @@ impl Orders {
 impl Fleet {
     fn new(drones: &[Drone]) -> Self {
         let mut by_status: BTreeMap<String, u64> = BTreeMap::new();
-        drones
+        for status in drones.iter().map(|drone| drone.status.as_deref().unwrap_or("invalid")) {
+            *by_status.entry(status.to_owned()).or_default() += 1;
+        }
+        let batteries = || drones.iter().filter_map(|drone| Some((&drone.id, drone.battery?)));
+        let least = batteries().min_by(|a, b| a.1.total_cmp(&b.1));
+        let sum: f64 = batteries().map(|(_, pct)| pct).sum();
+        let reports = drones
             .iter()
-            .for_each(|drone| *by_status.entry(drone.status.clone()).or_default() += 1);
-        let least = drones.iter().min_by(|a, b| a.battery.total_cmp(&b.battery));
-        let sum: f64 = drones.iter().map(|drone| drone.battery).sum();
+            .filter_map(|drone| Some((drone.id.clone(), drone.reported_at?)));
         Self {
             by_status,
-            battery_mean_pct: (!drones.is_empty()).then(|| sum / as_number(drones.len() as u64)),
-            battery_min_pct: least.map(|drone| drone.battery),
-            battery_min_drone: least.map(|drone| drone.id.clone()),
+            battery_mean_pct: least.map(|_| sum / as_number(batteries().count() as u64)),
+            battery_min_pct: least.map(|(_, pct)| pct),
+            battery_min_drone: least.map(|(id, _)| id.clone()),
+            reported_at: reports.collect(),
         }
     }
 
-    fn write(&self, text: &mut String) {
+    fn write(&self, now: Option<f64>, text: &mut String) {
         let all: u64 = self.by_status.values().sum();
         if all == 0 {
             return;
@@ -317,6 +334,10 @@ impl Fleet {
             number(self.battery_mean_pct, 0),
             number(self.battery_min_pct, 0)
         );
+        let oldest = self.reported_at.iter().min_by(|a, b| a.1.total_cmp(b.1));
+        if let Some(((id, at), now)) = oldest.zip(now) {
+            let _ = writeln!(text, "         oldest report {:.0} s ago ({id})", (now - at).max(0.0));
+        }
     }
 }
 

@@ -64,12 +64,29 @@ fn paragraph(emphasis: Emphasis, text: &str, width: usize) -> Vec<Line> {
         .collect()
 }
 
+/// The alerts in at most `room` lines: wrapped if that fits, else one line each.
+fn banner(trouble: &[String], width: usize, room: usize) -> Vec<Line> {
+    let marked = trouble.iter().map(|line| format!("! {line}"));
+    let whole = marked.clone().flat_map(|line| paragraph(Emphasis::Alarm, &line, width));
+    let whole: Vec<Line> = whole.collect();
+    if whole.len() <= room {
+        return whole;
+    }
+    let mut lines: Vec<Line> = marked.map(|line| (Emphasis::Alarm, line)).collect();
+    if lines.len() > room.max(2) {
+        let more = lines.split_off(room.max(2) - 1).len();
+        lines.push((Emphasis::Alarm, format!("! {more} more: dronedispatch alerts")));
+    }
+    lines
+}
+
 fn summary(dashboard: &Dashboard, width: usize, room: usize) -> Vec<Line> {
     let errors = dashboard
         .errors
         .iter()
         .flat_map(|error| paragraph(Emphasis::Alarm, &format!("! {error}"), width));
-    let mut lines: Vec<Line> = errors.take(ERROR_LINES_MAX).collect();
+    let mut lines = banner(&dashboard.trouble, width, room);
+    lines.extend(errors.take(ERROR_LINES_MAX));
     let full = paragraph(Emphasis::Plain, &format!("{}\n", dashboard.summary()), width);
     if width >= WIDE && lines.len() + full.len() <= room {
         lines.extend(full);
@@ -85,12 +102,16 @@ fn table(view: &View, width: usize, rows: usize) -> Vec<Line> {
     } else {
         10
     };
-    let line = |mark: char, [id, status, third, fourth, fifth]: &[String; COLUMNS]| {
+    let line = |mark: char, cells: &[String]| {
+        let [id, status, third, fourth, fifth]: [&str; COLUMNS] = std::array::from_fn(|column| &*cells[column]);
+        let further = cells[COLUMNS..]
+            .iter()
+            .fold(String::new(), |text, cell| format!("{text} {cell:>9}"));
         // The end of an id tells orders apart; its beginning is the time.
         let id: String = id.chars().skip(id.chars().count().saturating_sub(id_width)).collect();
-        format!("{mark}{id:<id_width$} {status:<9} {third:<10.10} {fourth:>5} {fifth:>7}")
+        format!("{mark}{id:<id_width$} {status:<9} {third:<10.10} {fourth:>5} {fifth:>7}{further}")
     };
-    let mut headings = view.table.headings().map(str::to_owned);
+    let mut headings: Vec<String> = view.table.headings().iter().copied().map(str::to_owned).collect();
     headings[view.sort_column].push(if view.is_reversed { 'v' } else { '^' });
     let mut lines = vec![(Emphasis::Heading, line(' ', &headings))];
     let cursor = view.cursor();
@@ -115,7 +136,7 @@ fn table(view: &View, width: usize, rows: usize) -> Vec<Line> {
 }
 
 fn details(table: Table, row: &Row, width: usize) -> Vec<Line> {
-    let cells = table.headings().into_iter().zip(&row.cells);
+    let cells = table.headings().iter().copied().zip(&row.cells);
     let others = row
         .details
         .iter()

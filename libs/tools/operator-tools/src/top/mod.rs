@@ -1,7 +1,7 @@
 //! `dronedispatch top`: the main figures of the dashboard in a terminal.
 //!
-//! `collect` asks the services, `window` and `dashboard` compute the figures, `view` follows the keys, `layout` arranges the screen, and
-//! `terminal` draws it.
+//! `collect` asks the services, `window` and `dashboard` compute the figures, `trouble` has the alerts, `view` follows the keys, `layout`
+//! arranges the screen, and `terminal` draws it.
 
 mod collect;
 mod dashboard;
@@ -11,6 +11,7 @@ mod table;
 mod terminal;
 #[cfg(test)]
 mod tests;
+mod trouble;
 mod view;
 mod window;
 

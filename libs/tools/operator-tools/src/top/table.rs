@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::collect::{Drone, Order, Point, Snapshot};
 
-/// Columns of each table.
+/// Columns that every table has, and that fit a narrow terminal.
 pub(super) const COLUMNS: usize = 5;
 
 /// The name of the detail that a search looks at.
@@ -22,16 +22,16 @@ pub(super) enum Table {
 #[derive(Debug, Clone)]
 pub(super) struct Row {
     /// The first one is the id.
-    pub(super) cells: [String; COLUMNS],
+    pub(super) cells: Vec<String>,
     /// Names and values of what the cells leave out.
     pub(super) details: Vec<(&'static str, Option<String>)>,
 }
 
 impl Table {
-    pub(super) fn headings(self) -> [&'static str; COLUMNS] {
+    pub(super) fn headings(self) -> &'static [&'static str] {
         match self {
-            Self::Orders => ["order", "status", "drone", "kg", "age s"],
-            Self::Drones => ["drone", "status", "type", "batt", "zone"],
+            Self::Orders => &["order", "status", "drone", "kg", "age s"],
+            Self::Drones => &["drone", "status", "type", "batt", "zone", "report s", "note"],
         }
     }
 
@@ -47,7 +47,7 @@ impl Table {
         let now = snapshot.stats.as_ref().map(|stats| stats.now);
         match self {
             Self::Orders => snapshot.known_orders().map(|order| Row::of_order(order, now)).collect(),
-            Self::Drones => snapshot.drones.iter().map(Row::of_drone).collect(),
+            Self::Drones => snapshot.drones.iter().map(|drone| Row::of_drone(drone, now)).collect(),
         }
     }
 }
@@ -74,7 +74,8 @@ impl Row {
                 weight,
                 age,
             ]
-            .map(or_dash),
+            .map(or_dash)
+            .to_vec(),
             details: vec![
                 (REFERENCE, record.reference.clone()),
                 ("from", record.origin.map(place)),
@@ -90,20 +91,42 @@ impl Row {
         }
     }
 
-    fn of_drone(drone: &Drone) -> Self {
-        let battery = Some(format!("{:.0}", drone.battery));
+    fn of_drone(drone: &Drone, now: Option<f64>) -> Self {
+        let battery = drone.battery.map(|pct| format!("{pct:.0}"));
+        let report_age = drone
+            .reported_at
+            .zip(now)
+            .map(|(at, now)| format!("{:.0}", (now - at).max(0.0)));
+        let notes = [
+            (drone.silent, "silent"),
+            (drone.stranded, "stranded"),
+            (drone.out_of_service.is_some(), "out of service"),
+        ];
+        let notes: Vec<_> = notes
+            .iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, note)| *note)
+            .collect();
         Self {
             cells: [
                 Some(drone.id.clone()),
-                Some(drone.status.clone()),
+                drone.status.clone(),
                 drone.kind.clone(),
                 battery,
                 drone.zone.clone(),
+                report_age,
+                Some(notes.join(", ")).filter(|notes| !notes.is_empty()),
             ]
-            .map(or_dash),
+            .map(or_dash)
+            .to_vec(),
             details: vec![
                 ("position", drone.pos.map(place)),
                 ("order", drone.current_delivery.clone()),
+                ("telemetry", drone.telemetry_error.clone()),
+                (
+                    "reason",
+                    drone.out_of_service.as_ref().and_then(|mark| mark.reason.clone()),
+                ),
             ],
         }
     }

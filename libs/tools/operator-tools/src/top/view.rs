@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::collect::Snapshot;
-use super::table::{COLUMNS, Row, Table};
+use super::table::{Row, Table};
 
 /// Rows that Page Up and Page Down move by.
 const PAGE_ROWS: isize = 10;
@@ -109,7 +109,9 @@ impl View {
         match code {
             KeyCode::Char('/') => self.mode = Mode::Search,
             KeyCode::Esc => self.search.clear(),
-            KeyCode::Char('s') => (self.sort_column, self.selected) = ((self.sort_column + 1) % COLUMNS, None),
+            KeyCode::Char('s') => {
+                (self.sort_column, self.selected) = ((self.sort_column + 1) % self.table.headings().len(), None)
+            }
             KeyCode::Char('r') => (self.is_reversed, self.selected) = (!self.is_reversed, None),
             KeyCode::Tab if self.table == Table::Orders => *self = Self::new(Table::Drones),
             KeyCode::Tab => *self = Self::new(Table::Orders),

@@ -26,10 +26,13 @@ impl RateWindow {
             .0
             .front()
             .map(|(then, earlier)| (earlier, (at - *then).as_secs_f64()));
-        let dashboard = Dashboard::new(snapshot, before, orders);
+        let mut dashboard = Dashboard::new(snapshot, before, orders);
+        let times_ms: Vec<f64> = self.0.iter().filter_map(|(_, earlier)| earlier.response_ms).collect();
+        dashboard.trouble.extend(snapshot.trouble.slow_responses(&times_ms));
         let counters = Snapshot {
             stats: snapshot.stats.clone(),
             traffic: snapshot.traffic,
+            response_ms: snapshot.response_ms,
             ..Snapshot::default()
         };
         self.0.push_back((at, counters));
