@@ -306,7 +306,7 @@ impl Simulator {
             return None;
         }
         if let Some(relocated) = self.flight.relocated(drone, &self.zones) {
-            return Some(with_seen_at(relocated, now));
+            return Some(self.stamped(relocated, now));
         }
         // Checked again below, because the drone may have been sent elsewhere since.
         let place = self.places.get(&drone.id).copied();

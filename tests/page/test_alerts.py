@@ -154,7 +154,8 @@ def test_a_lost_parcel_outlasts_its_drone_and_order_until_acknowledged(
         expect(banner).to_contain_text({"en": "Parcel lost", "it": "Pacco perso"}[language])
     assert not serious_faults(page)
     shown = top(system)
-    assert f"! The parcel of order {order['id']}" in shown and f"! {drone} is lost" in shown
+    assert f"! The parcel of order {order['id']}" in shown
+    assert f"! {drone} is lost" in shown
 
     change_drone(system, drone, freeze_until=None)
     request("DELETE", f"{system.kv}/kv/delivery:{order['id']}")
