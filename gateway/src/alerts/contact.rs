@@ -30,7 +30,7 @@ pub(super) struct Now {
 #[derive(Debug, Clone)]
 pub(super) struct State {
     pub(super) status: Option<DroneStatus>,
-    pub(super) out_of_service: Option<OutOfService>,
+    out_of_service: Option<OutOfService>,
     pub(super) is_stranded: bool,
     /// Why the record is no valid report.
     pub(super) telemetry_error: Option<String>,
@@ -157,6 +157,14 @@ impl Contact {
     /// Whether it has ever reported, to this gateway or before.
     pub(super) fn has_reported(&self) -> bool {
         self.heard_sec.is_some() || self.sign.seen_at.is_some()
+    }
+
+    /// Whether its silence is no news: it is out of service at a charger, or an operator took it out after its last report. A drone that
+    /// was taken out or recalled in flight is still missed.
+    pub(super) fn is_excused(&self) -> bool {
+        self.state.out_of_service.as_ref().is_some_and(|mark| {
+            self.sign.at_charge || (!mark.fleet && self.reported_at.is_none_or(|at| at < mark.since))
+        })
     }
 
     /// Notes the zone that it is in now, if any, and forgets old visits.

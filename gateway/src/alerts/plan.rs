@@ -96,16 +96,14 @@ impl Findings {
             reported_at: contact.reported_at,
             ..Alert::new(kind, message)
         };
-        // An operator who has taken the drone out of service knows of it already.
-        let is_known = state.out_of_service.as_ref().is_some_and(|mark| !mark.fleet);
-        if state.status == Some(DroneStatus::Lost) && !is_known {
+        if state.status == Some(DroneStatus::Lost) && !contact.is_excused() {
             let cause = state.telemetry_error.as_deref().unwrap_or("it has stopped reporting");
             let alert = Alert {
                 detail: state.telemetry_error.clone(),
                 ..about(AlertKind::DroneLost, format!("{id} is lost: {cause}."))
             };
             self.present.insert(key_of(alert.kind, id, None), alert);
-        } else if state.is_stranded && !is_known {
+        } else if state.is_stranded {
             let message = format!("{id} is stranded: its battery reaches no charger.");
             let alert = about(AlertKind::DroneStranded, message);
             self.present.insert(key_of(alert.kind, id, None), alert);

@@ -188,17 +188,28 @@ fn invalid_telemetry_and_the_dispatchers_writes_are_no_reports() {
 }
 
 #[test]
-fn a_drone_that_an_operator_took_out_is_neither_lost_nor_stranded() {
+fn a_drone_out_of_service_is_missed_unless_it_is_at_a_charger_or_was_silent_before() {
     let mut watched = Watched::new();
-    watched.write("a", &json!({"status": "lost", "out_of_service": {"fleet": true}}));
-    watched.write("b", &json!({"status": "inactive", "stranded": true}));
-    assert_eq!(watched.pass(9.0), ["+drone_lost", "+drone_stranded"]);
-    watched.write("a", &json!({"status": "lost", "out_of_service": {}}));
+    let lost = |at_charge: bool, fleet: bool, since: f64| {
+        let mark = json!({"fleet": fleet, "since": START.unix_sec + since});
+        json!({"status": "lost", "seen_at": 1, "at_charge": at_charge, "out_of_service": mark})
+    };
+    watched.write("switched off", &lost(true, true, -1.0));
+    assert!(watched.pass(1.0).is_empty());
+    watched.write("recalled", &lost(false, false, -1.0));
     watched.write(
-        "b",
+        "stranded",
         &json!({"status": "inactive", "stranded": true, "out_of_service": {}}),
     );
-    assert_eq!(watched.pass(0.5)[2..], ["-drone_lost", "-drone_stranded"]);
+    assert_eq!(watched.pass(1.0), ["+drone_lost", "+drone_stranded"]);
+    watched.write("recalled", &lost(false, true, 2.0));
+    assert_eq!(
+        watched.pass(1.0).len(),
+        2,
+        "the stop of the fleet says nothing about this drone"
+    );
+    watched.write("recalled", &lost(false, false, 3.0));
+    assert_eq!(watched.pass(1.0)[2..], ["-drone_lost"]);
 }
 
 fn at(lat: f64, lon: f64) -> Value {

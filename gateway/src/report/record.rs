@@ -10,6 +10,9 @@ use super::body::Report;
 /// Longest id of a new drone, in characters.
 const ID_MAX_CHARS: usize = 64;
 
+/// A drone reports at least once a second. Announcing a later time lets it miss a few reports before its fleet counts as silent.
+const NEXT_REPORT_SEC: f64 = 4.0;
+
 /// Checks the id of a new drone. It appears in URLs, logs and terminals.
 pub(super) fn check_id(id: &str) -> Result<(), TelemetryError> {
     let is_allowed = |letter: char| letter.is_alphanumeric() || "-_.:".contains(letter);
@@ -39,6 +42,7 @@ pub(super) fn merge(
         battery: report.battery,
         at_charge: charge_points.any(|charge| report.pos.is_at_charge(charge)),
         seen_at: Some(now),
+        next_report_at: Some(now + NEXT_REPORT_SEC),
         self_reporting: true,
         confirms: report.confirms.unwrap_or(before.confirms),
         ..before
