@@ -7,7 +7,7 @@ use kv_client::Kv;
 use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::counter::Counter;
 
-use crate::alerts::{Board, Promises, Reports};
+use crate::alerts::{Board, Observer, Promises};
 use crate::clock::Clock;
 use crate::cluster::Dispatchers;
 use crate::feed::Feed;
@@ -38,7 +38,7 @@ pub(crate) struct App {
     pub(crate) stats: Arc<Stats>,
     pub(crate) recent: RecentEvents,
     pub(crate) feed: Arc<Feed>,
-    pub(crate) reports: Arc<Reports>,
+    pub(crate) observer: Arc<Observer>,
     pub(crate) alerts: Arc<Board>,
     pub(crate) promises: Promises,
     pub(crate) recording: Arc<Recording>,

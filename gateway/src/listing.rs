@@ -22,7 +22,7 @@ use serde_json::{Map, Value};
 use service::auth::{DEFAULT_TENANT, TENANT_FIELD};
 use service::http::{ApiError, Warnings};
 
-use crate::alerts::{LastReport, Reports};
+use crate::alerts::{LastReport, Observer};
 use crate::coalesce::Coalesced;
 use crate::error::api_error;
 use crate::history::Archive;
@@ -72,7 +72,7 @@ pub(crate) struct ListQuery {
 pub(crate) struct Listing {
     kv: Kv,
     zones: Arc<Zones>,
-    reports: Arc<Reports>,
+    observer: Arc<Observer>,
     archive: Option<Arc<Archive>>,
     drones: Coalesced<Arc<DroneList>>,
     /// By limit.
@@ -131,10 +131,10 @@ pub(crate) struct ZonedDrone {
 }
 
 impl ZonedDrone {
-    pub(crate) fn new(found: Versioned<Map<String, Value>>, zones: &ZonesConfig, reports: &Reports) -> Self {
+    pub(crate) fn new(found: Versioned<Map<String, Value>>, zones: &ZonesConfig, observer: &Observer) -> Self {
         let id = keys::drone_id(&found.key).unwrap_or_default();
         let mut record = screen(id, found.value);
-        let last_report = reports.last_report(id, &found.version, &record);
+        let last_report = observer.last_report(id, &found.version, &record);
         LastReport::clear(&mut record);
         record.remove("zone");
         let zone = zone_of(&record, zones);
@@ -162,11 +162,11 @@ impl ZonedDrone {
 }
 
 impl Listing {
-    pub(crate) fn new(kv: Kv, zones: Arc<Zones>, reports: Arc<Reports>, archive: Option<Arc<Archive>>) -> Self {
+    pub(crate) fn new(kv: Kv, zones: Arc<Zones>, observer: Arc<Observer>, archive: Option<Arc<Archive>>) -> Self {
         Self {
             kv,
             zones,
-            reports,
+            observer,
             archive,
             drones: Coalesced::new(READ_INTERVAL),
             newest: Mutex::default(),
@@ -272,7 +272,7 @@ impl Listing {
     pub(crate) async fn drones(&self) -> Result<Arc<DroneList>, ApiError> {
         let zones = self.zones.known();
         self.drones
-            .get(|| read(|| all_drones(&self.kv, &zones, &self.reports)))
+            .get(|| read(|| all_drones(&self.kv, &zones, &self.observer)))
             .await
     }
 
@@ -287,7 +287,7 @@ impl Listing {
         // What is no object is shown as a record without fields.
         let value = serde_json::from_str(value.get()).unwrap_or_default();
         let found = Versioned { value, version, key };
-        Ok(ZonedDrone::new(found, &self.zones.known(), &self.reports))
+        Ok(ZonedDrone::new(found, &self.zones.known(), &self.observer))
     }
 }
 
@@ -392,11 +392,11 @@ pub(crate) async fn get_all(kv: &Kv, keys: Vec<String>) -> Result<Vec<(String, V
     found.map(|item| item.map(|item| (item.key, item.value))).collect()
 }
 
-async fn all_drones(kv: &Kv, zones: &ZonesConfig, reports: &Reports) -> Result<Arc<DroneList>, KvError> {
+async fn all_drones(kv: &Kv, zones: &ZonesConfig, observer: &Observer) -> Result<Arc<DroneList>, KvError> {
     let page = kv.scan_all::<Map<String, Value>>(DRONE_PREFIX, DRONES_MAX).await?;
     let mut drones: Vec<_> = page
         .into_good()
-        .map(|item| ZonedDrone::new(item, zones, reports))
+        .map(|item| ZonedDrone::new(item, zones, observer))
         .collect();
     drones.sort_by_cached_key(|drone| {
         let id = drone.text("id").unwrap_or_default();

@@ -13,7 +13,7 @@ use service::program::Program;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
-use crate::alerts::{Board, Keeper, Promises, Reports};
+use crate::alerts::{Board, Keeper, Observer, Promises};
 use crate::app::{App, OrderCounters};
 use crate::clock::system_clock;
 use crate::cluster::{self, ClusterView, Dispatchers};
@@ -108,14 +108,14 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let (hint_sender, hint_queue) = HintSender::new(&metrics);
     let zones = Arc::new(Zones::new(kv.clone(), config.zones()?, Arc::clone(&clock)));
     let archive = Archive::new(&config.history, Arc::clone(&clock))?.map(Arc::new);
-    let reports = Arc::new(Reports::new(
+    let observer = Arc::new(Observer::new(
         config.drone_silent_sec,
         Arc::clone(&zones),
         Arc::clone(&clock),
     ));
     let app = Arc::new(App {
-        listing: Listing::new(kv.clone(), Arc::clone(&zones), Arc::clone(&reports), archive.clone()),
-        reports,
+        listing: Listing::new(kv.clone(), Arc::clone(&zones), Arc::clone(&observer), archive.clone()),
+        observer,
         alerts: Arc::new(Board::new(kv.clone(), Arc::clone(&zones))),
         promises: Promises::default(),
         zones,
@@ -191,7 +191,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         feed::follow_drones(
             app.kv.clone(),
             Arc::clone(&app.zones),
-            Arc::clone(&app.reports),
+            Arc::clone(&app.observer),
             Arc::clone(&app.feed),
             beat,
             shutdown,

@@ -9,7 +9,7 @@ use serde::de::IgnoredAny;
 use service::http::ApiError;
 use slo::{Report, Spec, Tracker, Verdict};
 
-use super::reports::Reports;
+use super::observer::Observer;
 use crate::coalesce::Coalesced;
 use crate::error::api_error;
 use crate::feed::{DISPATCHER_GRACE, Feed};
@@ -64,10 +64,10 @@ pub(super) fn kv_unavailable(cause: &str) -> Alert {
 }
 
 /// An alert if no dispatcher runs.
-pub(super) async fn no_dispatcher(kv: &Kv, reports: &Reports) -> Result<Option<Alert>, ApiError> {
+pub(super) async fn no_dispatcher(kv: &Kv, observer: &Observer) -> Result<Option<Alert>, ApiError> {
     let alive = kv.get::<IgnoredAny>(DISPATCHER_ALIVE).await;
     let is_missing = alive.map_err(|error| api_error(&error))?.is_none();
-    let has_had_time = reports.observed_for_sec() >= DISPATCHER_GRACE.as_secs_f64();
+    let has_had_time = observer.observed_for_sec() >= DISPATCHER_GRACE.as_secs_f64();
     let message = "Nobody dispatches: orders wait until a dispatcher runs.";
     Ok((is_missing && has_had_time).then(|| Alert::new(AlertKind::NoDispatcher, message)))
 }

@@ -63,7 +63,7 @@ impl Keeper {
             match outcome {
                 Ok(()) => beat.ok(),
                 Err(error) => {
-                    self.app.reports.note_outage();
+                    self.app.observer.note_outage();
                     beat.failed(error.detail);
                 }
             }
@@ -75,9 +75,9 @@ impl Keeper {
         let began = Instant::now();
         let reading = self.app.alerts.read().await?;
         if began.elapsed() > READ_SLOW {
-            self.app.reports.note_outage();
+            self.app.observer.note_outage();
         }
-        self.app.reports.adopt(reading.lasting());
+        self.app.observer.adopt(reading.lasting());
         self.measure(&reading);
         let written = async {
             self.align(&reading).await?;
@@ -99,7 +99,7 @@ impl Keeper {
     fn plan(&self, reading: &Reading) -> Plan {
         let plan = self
             .app
-            .reports
+            .observer
             .judged(|fleet, now| Plan::new(&reading.stored, fleet, now));
         plan.unwrap_or_default()
     }
@@ -115,7 +115,7 @@ impl Keeper {
         if !self.hold_lock().await? || plan.is_empty() {
             return Ok(());
         }
-        self.app.reports.refresh(&self.app.kv).await?;
+        self.app.observer.refresh(&self.app.kv).await?;
         self.write(self.plan(reading)).await
     }
 

@@ -110,7 +110,7 @@ async fn acknowledge(
 
 /// All alerts that last. It does not fail, because a failure of the KV is one of them.
 async fn lasting(app: &App, limit: usize, is_wanted: impl Fn(&Alert) -> bool) -> AlertList {
-    let reads = async { tokio::try_join!(app.alerts.read(), no_dispatcher(&app.kv, &app.reports)) };
+    let reads = async { tokio::try_join!(app.alerts.read(), no_dispatcher(&app.kv, &app.observer)) };
     let (read, no_quorum, promise) = tokio::join!(
         timeout(ANSWER_WITHIN, reads),
         timeout(ANSWER_WITHIN, no_quorum(&app.kv)),

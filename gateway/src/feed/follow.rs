@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Feed;
 use super::mirror::{ClusterState, DRONES_MAX, OTHERS_MAX, Record};
-use crate::alerts::{Board, Reports};
+use crate::alerts::{Board, Observer};
 use crate::clock::Clock;
 use crate::history::Copier;
 use crate::quorum::has_quorum;
@@ -91,12 +91,12 @@ async fn in_time<T>(call: impl Future<Output = Result<T, KvError>>) -> Result<T,
 pub(crate) async fn follow_drones(
     kv: Kv,
     zones: Arc<Zones>,
-    reports: Arc<Reports>,
+    observer: Arc<Observer>,
     feed: Arc<Feed>,
     beat: Heartbeat,
     shutdown: Shutdown,
 ) {
-    let load = || load_drones(&kv, &zones, &reports, &feed);
+    let load = || load_drones(&kv, &zones, &observer, &feed);
     follow(
         &kv,
         DRONE_PREFIX,
@@ -105,10 +105,10 @@ pub(crate) async fn follow_drones(
         |change| {
             let (zones, id) = (zones.known(), keys::drone_id(&change.key).unwrap_or_default());
             if change.value.is_none() {
-                reports.forget(id);
+                observer.forget(id);
             }
             feed.change_drone(&change, |record| {
-                reports.note(id, &change.version, with_zone(screen(id, record), &zones))
+                observer.note(id, &change.version, with_zone(screen(id, record), &zones))
             });
         },
         &beat,
@@ -210,7 +210,7 @@ async fn follow<L, F>(
     }
 }
 
-async fn load_drones(kv: &Kv, zones: &Zones, reports: &Reports, feed: &Feed) -> Result<(), KvError> {
+async fn load_drones(kv: &Kv, zones: &Zones, observer: &Observer, feed: &Feed) -> Result<(), KvError> {
     let page = kv.scan_all::<Map<String, Value>>(DRONE_PREFIX, DRONES_MAX).await?;
     let zones = zones.known();
     let drones = page.into_good().filter_map(|item| {
@@ -219,7 +219,7 @@ async fn load_drones(kv: &Kv, zones: &Zones, reports: &Reports, feed: &Feed) -> 
         Some((id, item.version, record))
     });
     let mut drones: Vec<_> = drones.collect();
-    reports.load(&mut drones);
+    observer.load(&mut drones);
     feed.reload(|mirror| mirror.load_drones(drones.into_iter()));
     Ok(())
 }

@@ -34,8 +34,8 @@ pub(crate) struct LastReport {
     silent: bool,
 }
 
-/// The drones' reports.
-pub(crate) struct Reports {
+/// Observes the drones' reports.
+pub(crate) struct Observer {
     fleet: Mutex<Fleet>,
     /// Whether the drones have been read.
     is_loaded: AtomicBool,
@@ -46,7 +46,7 @@ pub(crate) struct Reports {
     started: Instant,
 }
 
-impl Reports {
+impl Observer {
     /// `silent_sec`: the longest time between two reports of a drone.
     pub(crate) fn new(silent_sec: f64, zones: Arc<Zones>, clock: Clock) -> Self {
         let now = Now {
