@@ -61,7 +61,7 @@ pub(super) async fn update(app: &App, id: &str, change: &Change<'_, Drone>) -> R
 /// 404, those of `change`, 503.
 pub(super) async fn update_stored(app: &App, id: &str, change: &Change<'_, Stored>) -> Result<ZonedDrone, ApiError> {
     let stored = retried(|| attempt(app, id, change)).await??;
-    Ok(ZonedDrone::new(stored, &app.zones.known()))
+    Ok(ZonedDrone::new(stored, &app.zones.known(), &app.observer))
 }
 
 pub(super) fn value_of(record: &impl Serialize) -> Result<Value, ApiError> {
