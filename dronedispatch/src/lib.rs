@@ -5,8 +5,8 @@
 //!   loopback interface like separate programs, and use the in-process bus or RabbitMQ.
 //! - `bench kv` measures the KV beside etcd and Redis (crate `kv-bench`).
 //! - `simulate` compares dispatch policies under a virtual clock (crate `dispatch-bench`).
-//! - `backup`, `restore`, `key`, `audit`, `alerts`, `certs`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`, `top` and `workflow`
-//!   are the operator's tools (crate `operator-tools`).
+//! - `backup`, `restore`, `key`, `audit`, `alerts`, `certs`, `alerts`, `city`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`,
+//!   `top` and `workflow` are the operator's tools (crate `operator-tools`).
 //!
 //! Modules:
 //! - [`system`]: starts every service, and stops them in an order that loses nothing
