@@ -36,6 +36,7 @@ struct Store {
 }
 
 #[derive(Clone)]
+#[expect(clippy::large_enum_variant, reason = "a test has a few at a time")]
 enum Write {
     Drone { from: Version, to: Drone },
     Board(Change),
