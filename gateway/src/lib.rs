@@ -34,6 +34,7 @@ mod config;
 mod control;
 mod error;
 mod feed;
+mod handler;
 mod hash;
 mod hints;
 mod history;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect, Response};
@@ -15,17 +14,18 @@ use domain::order::NewOrder;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
 use service::auth::{Principal, Right};
 use service::http::openapi::SERVICE_TAG;
 use service::http::route::{self, Route, delete, get, post};
-use service::http::{ApiError, FixedBody, Json, Path, Query, Routes, Warnings, body_text, detached, packed};
+use service::http::{ApiError, Json, Path, Query, Routes, Warnings, body_text, detached, packed};
 
 use crate::app::App;
 use crate::body::BodyLimit;
 use crate::cluster::{self, DispatcherList};
 use crate::feed::{EventsQuery, LatencySummary};
+use crate::handler::{EXAMPLE_ID, Id, Record, Shared, record};
 use crate::listing::{Deliveries, Drones, ListQuery, ZonedDrone};
 use crate::order_body::parse_order;
 use crate::playback::{Playback, PlaybackQuery};
@@ -44,17 +44,6 @@ const ORDER_BODY: BodyLimit = BodyLimit {
 };
 /// Events in the answer of `/stats`.
 const RECENT_SHOWN: usize = 20;
-/// The id in the document's examples.
-pub(crate) const EXAMPLE_ID: &str = "01a1fcdb-cf0a-747f-8ff7-325d53dafb5d";
-
-pub(crate) type Shared = State<Arc<App>>;
-
-/// A response that is a stored record. Clients compare and copy these, so warnings go into the headers alone.
-pub(crate) type Record<T> = (Extension<FixedBody>, Json<T>);
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(transparent)]
-pub(crate) struct Id(#[schemars(length(max = 200))] pub(crate) String);
 
 /// A parcel's route around the no-fly zones.
 #[derive(Serialize, JsonSchema)]
@@ -330,10 +319,6 @@ async fn playback(State(app): Shared, Query(query): Query<PlaybackQuery>) -> Res
     let body = app.recording.read(query.at()?);
     body.map(ready_json)
         .map_err(|error| ApiError::internal(format!("the recording cannot be read: {error}")))
-}
-
-pub(crate) fn record<T>(record: T) -> Record<T> {
-    (Extension(FixedBody), Json(record))
 }
 
 /// A response whose body is JSON text already, because it is shared or stored. Its route names the type.

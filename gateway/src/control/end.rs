@@ -9,7 +9,7 @@ use service::http::{ApiError, Json, Path, Warnings, detached};
 use crate::app::App;
 use crate::close::close;
 use crate::error::conflict;
-use crate::routes::{Id, Record, Shared, record};
+use crate::handler::{Id, Record, Shared, record};
 
 pub(super) async fn end_delivery(
     State(app): Shared,

@@ -16,7 +16,7 @@ use service::auth::Right;
 use service::http::route::{Route, delete, get, post, put};
 
 use crate::app::App;
-use crate::routes::EXAMPLE_ID;
+use crate::handler::EXAMPLE_ID;
 
 /// The routes below `/deliveries`.
 pub(crate) fn delivery_routes() -> [Route<Arc<App>>; 1] {

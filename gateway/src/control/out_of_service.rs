@@ -14,8 +14,8 @@ use service::http::{ApiError, Json, Path, Warnings, detached};
 use super::body;
 use super::records::{self, Stored};
 use crate::app::App;
+use crate::handler::{Id, Record, Shared, record};
 use crate::listing::{self, ZonedDrone};
-use crate::routes::{Id, Record, Shared, record};
 
 /// The field of a drone's record.
 const MARK: &str = "out_of_service";

@@ -16,8 +16,8 @@ use service::http::{ApiError, Path, Warnings, detached};
 
 use super::{body, end, records};
 use crate::app::App;
+use crate::handler::{Id, Record, Shared, record};
 use crate::listing::{self, ZonedDrone};
-use crate::routes::{Id, Record, Shared, record};
 
 pub(super) async fn recall_drone(
     State(app): Shared,
