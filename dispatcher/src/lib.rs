@@ -186,7 +186,8 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use async_trait::async_trait;
-    use kv_client::{BatchOp, KvError, OpResult, Page};
+    use domain::keys::{ZONES_CONFIG, ZONES_FALLBACK};
+    use kv_client::{BatchOp, KvError, OpResult, Page, Version, Versioned};
     use serde_json::Value;
     use tokio::time::{Instant, sleep};
 
@@ -194,7 +195,7 @@ mod tests {
     use crate::policy::Policy;
     use crate::store::Store;
 
-    /// An empty KV in which every call lasts `call`.
+    /// A KV with only a city, in which every call lasts `call`.
     struct SlowKv {
         call: Duration,
         calls: Arc<AtomicU64>,
@@ -205,7 +206,15 @@ mod tests {
         async fn batch(&self, ops: Vec<BatchOp>, _: bool) -> Result<Vec<OpResult>, KvError> {
             self.calls.fetch_add(1, Ordering::Relaxed);
             sleep(self.call).await;
-            Ok(ops.iter().map(|_| OpResult::Got(None)).collect())
+            let city = |op: BatchOp| match op {
+                BatchOp::Get { key } if [ZONES_CONFIG, ZONES_FALLBACK].contains(&key.as_str()) => Some(Versioned {
+                    value: serde_json::to_value(testing::zones()).unwrap(),
+                    version: Version("1".to_owned()),
+                    key,
+                }),
+                _ => None,
+            };
+            Ok(ops.into_iter().map(city).map(OpResult::Got).collect())
         }
 
         async fn scan(&self, _: &str, _: Option<&str>, _: usize) -> Result<Page<Value>, KvError> {
