@@ -29,7 +29,7 @@ impl Engine {
             .collect();
         for applied in self.change_drones(changes).await? {
             if applied.change == Change::Strand {
-                tracing::warn!(drone = applied.drone_id, "{}; it stays where it is", applied.why);
+                tracing::warn!(drone = applied.drone_id, "stranded: {}", applied.why);
             }
         }
         Ok(())
@@ -37,8 +37,7 @@ impl Engine {
 }
 
 fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) -> Option<DroneChange> {
-    let is_free = !matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost);
-    let is_stranded = is_free && is_stranded(drone, zones, rules);
+    let is_stranded = drone.status != DroneStatus::Lost && is_stranded(drone, zones, rules);
     let (change, why) = match (drone.stranded, is_stranded) {
         (was, true) if !was || drone.is_sent_to_charge() => (Change::Strand, "it cannot reach any charger"),
         (true, false) => (Change::Unstrand, "it is no longer stranded"),

@@ -10,7 +10,7 @@ use crate::policy::{Snapshot, may_be_taken_back};
 impl Engine {
     /// The current snapshot. It leaves out:
     ///
-    /// - Orders and drones that are held off for a while, and stranded drones.
+    /// - Orders and drones that are held off for a while, and stranded drones without an order.
     /// - Drones that an operator withholds.
     /// - Pending orders that a drone is already busy with. Reconciling finishes these half-made assignments.
     /// - Drones that an order names but that do not hold it. Reconciling decides whether they resume it or charge for it.
@@ -42,7 +42,8 @@ impl Engine {
             zones: &self.zones,
             pending,
             drones: fleet
-                .filter(|drone| !drone.stranded && free_to_touch(&drone.id) && !claimed.contains(drone.id.as_str()))
+                .filter(|drone| !drone.stranded || drone.status == DroneStatus::Busy)
+                .filter(|drone| free_to_touch(&drone.id) && !claimed.contains(drone.id.as_str()))
                 .collect(),
             flights: flights().map(|(order, drone)| (drone.id.as_str(), order)).collect(),
             swappable: swappable.map(|(order, _)| order).collect(),

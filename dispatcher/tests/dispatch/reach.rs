@@ -173,6 +173,21 @@ async fn an_order_that_loses_its_drone_is_checked_against_the_new_zones() {
 }
 
 #[tokio::test]
+async fn a_drone_whose_battery_fails_in_flight_is_marked_and_keeps_its_order() {
+    let mut world = World::new(1, rules());
+    move_to_bern(&mut world, &[(WEST, 0)]);
+    put(&world, 1, WEST, 100.0);
+    let id = world.order(MIDDLE, EAST, 1.0);
+    in_flight(&mut world, &id).await;
+    world.edit_drone(1, |drone| {
+        (drone.self_reporting, drone.freeze_until) = (true, Some(f64::MAX));
+        drone.battery = 0.5;
+    });
+    assert!(world.until(5.0, |world| world.drone(1).stranded).await);
+    assert_eq!(world.drone(1).current_delivery, Some(id));
+}
+
+#[tokio::test]
 async fn an_order_within_the_bounds_but_outside_the_outline_fails() {
     let mut world = World::new(0, rules());
     move_to_bern(&mut world, &[(WEST, 0)]);

@@ -5,7 +5,7 @@
 
 use axum::extract::{Request, State};
 use domain::control::REASON_DRONE_RECALLED;
-use domain::control::requests::{ChargerChoice, Ending, Note, ParcelChoice, RecallRequest};
+use domain::control::requests::{ChargerChoice, Ending, NOTE_MAX_CHARS, Note, ParcelChoice, RecallRequest};
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
 use domain::geo::Point;
@@ -80,11 +80,14 @@ async fn return_parcel(
         text.parse::<Note>()
             .map_err(|error| ApiError::internal(error.to_string()))
     };
-    let carries = own_words(&format!("has the parcel of order {order_id} on board"))?;
+    let carries = format!("has the parcel of order {order_id} on board");
     let note = reason
         .cloned()
         .map_or_else(|| own_words("the drone brings the parcel to a charger"), Ok)?;
-    let change = |drone: &Drone| Ok(recalled(drone)?.taken_out(Some(&carries), app.now()));
+    let change = |drone: &Drone| {
+        let reason = own_words(&with_former_reason(&carries, drone))?;
+        Ok(recalled(drone)?.taken_out(Some(&reason), app.now()))
+    };
     records::update(app, drone_id, &change).await?;
     match end::end(app, order_id, Ending::Failed, REASON_DRONE_RECALLED, &note).await {
         Ok(_) => Ok(()),
@@ -94,6 +97,16 @@ async fn return_parcel(
         }
         // The drone's record has changed, so the response must not say that nothing has.
         Err(error) => Err(error.with_unknown_outcome()),
+    }
+}
+
+/// `reason`, followed by what fits of the reason for which the drone was out of service before.
+fn with_former_reason(reason: &str, drone: &Drone) -> String {
+    let own_mark = drone.out_of_service.as_ref().filter(|mark| !mark.fleet);
+    match own_mark.and_then(|mark| mark.reason.as_deref()) {
+        None => reason.to_owned(),
+        Some(former) if former.starts_with(reason) => former.to_owned(),
+        Some(former) => format!("{reason}; {former}").chars().take(NOTE_MAX_CHARS).collect(),
     }
 }
 

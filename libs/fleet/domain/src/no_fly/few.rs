@@ -22,9 +22,10 @@ pub(super) struct Few {
 }
 
 impl Few {
-    /// `None` unless the zones are few, simple polygons without holes, and [`APART_KM`] apart.
+    /// `None` unless the zones are few, simple polygons without holes, and [`APART_KM`] apart. Zones with a name come from a city's files,
+    /// against which others audit flights, so ways must keep off their edges.
     pub(super) fn new(zones: &[NoFlyZone]) -> Option<Self> {
-        if zones.len() > ZONES_MAX || zones.iter().any(|zone| !zone.holes.is_empty()) {
+        if zones.len() > ZONES_MAX || zones.iter().any(|zone| !zone.holes.is_empty() || zone.name.is_some()) {
             return None;
         }
         let rings: Vec<Vec<Point>> = zones.iter().map(|zone| without_repeats(&zone.vertices)).collect();

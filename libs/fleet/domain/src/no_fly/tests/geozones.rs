@@ -432,3 +432,14 @@ proptest! {
         prop_assert!(false, "still at {here:?}");
     }
 }
+
+#[test]
+fn a_way_keeps_off_the_edge_of_a_zone_with_a_name() {
+    let named = NoFlyZone {
+        name: Some("Airport".to_owned()),
+        ..block((-100.0, -100.0), (100.0, 100.0))
+    };
+    let way = NoFly::new(vec![named]).unwrap().way(at(-500.0, 10.0), at(500.0, 10.0));
+    assert!(!way.bends().is_empty());
+    assert!(way.bends().iter().all(|bend| bend.lat > at(0.0, 100.4).lat), "{way:?}");
+}
