@@ -206,7 +206,7 @@ def plays_back(checks: Checks, page: Page, url: str, moment: int) -> None:
 def reads_the_docs(checks: Checks, page: Page) -> None:
     """The API's description is linked, rendered, and has contents."""
     page.get_by_role("link", name="API docs").click()
-    page.get_by_role("navigation", name="Contents").get_by_role("link", name="POST /deliveries").click()
+    page.get_by_role("navigation", name="Contents").get_by_role("link", name="POST /deliveries", exact=True).click()
     dead = page.evaluate("[...document.links].filter((link) => link.hash && !document.getElementById(link.hash.slice(1))).map(String)")
     checks.check("/docs: every link leads somewhere, and no Markdown is left", not dead and "`" not in text_of(page, "main"), dead)
     page.screenshot(path=str(LOGS / "page-docs.png"))
