@@ -33,6 +33,11 @@ def before_call(context, case, kwargs):
         if re.fullmatch("[1-9][0-9]*", str(headers.get(ATTEMPT, "1"))):
             headers[ATTEMPT] = "1"
     body = case.body if isinstance(case.body, dict) else {}
+    if case.path == "/zones":
+        headers.pop("If-Match", None)  # no made-up tag is the city's
+    times = [body.get("not_before"), body.get("deadline")]
+    if all(isinstance(at, (int, float)) for at in times):
+        body["not_before"], body["deadline"] = sorted(times)  # no schema can say that one comes first
     prepare(body)
     name_receivers(body)
     replace_endpoint(body.get("configuration"))
