@@ -24,8 +24,6 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use domain::keys;
 use http::{HeaderMap, StatusCode};
-use schemars::JsonSchema;
-use serde::Deserialize;
 use service::auth::{Principal, Right, Role};
 use service::http::route::{delete, post};
 use service::http::{ApiError, Json, Path, Routes, Warnings, body_text, packed};
@@ -33,10 +31,7 @@ use service::http::{ApiError, Json, Path, Routes, Warnings, body_text, packed};
 use self::accept::ReportResponse;
 pub(crate) use self::accept::Reports;
 use self::body::Report;
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(transparent)]
-struct Id(#[schemars(length(max = 200))] String);
+use crate::handler::Id;
 
 /// The routes for real drones.
 pub(crate) fn routes() -> Routes<Arc<Reports>> {

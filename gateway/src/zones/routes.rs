@@ -27,6 +27,7 @@ use crate::app::App;
 use crate::asset::Asset;
 use crate::body::BodyLimit;
 use crate::error::api_error;
+use crate::handler::Shared;
 
 const CITY_BODY: BodyLimit = BodyLimit {
     what: "a city",
@@ -43,8 +44,6 @@ const REVALIDATE: &str = "private, no-cache";
 
 const IF_MATCH_DOC: &str =
     "The `ETag` of `GET /zones`. If the city has changed since, nothing is done and the status is 412";
-
-type Shared = State<Arc<App>>;
 
 /// GeoJSON, geozones in ED-269 or ED-318, or a city as `GET /zones` returns it. Several documents form an array.
 #[derive(JsonSchema)]
