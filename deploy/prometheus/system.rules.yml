@@ -140,7 +140,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'the distributor gives up messages'
-          description: '`GET /api/v1/distribution/list?status=failed` names them. They can be sent again: docs/webhooks.md.'
+          description: '`GET /api/v1/distribution/list?status=failed` names them. They can be sent again: docs/messages.md.'
       - alert: WorkflowsStandStill
         expr: 'workflow_stuck > 0'
         for: 5m
