@@ -31,7 +31,7 @@ const PRIVATE_ENDS: [&[u8]; 4] = [b".local", b".internal", b".home.arpa", b".loc
 /// Additional answer headers that a page may read.
 const EXPOSED: &str = "Location, ETag, Retry-After, RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset, X-Warning";
 /// Methods that a page may use.
-const METHODS: &str = "GET, HEAD, POST, PUT, DELETE";
+const METHODS: &str = "GET, HEAD, POST, PUT, PATCH, DELETE";
 /// How long a browser may cache the permission, in seconds.
 const PREFLIGHT_KEPT_SEC: &str = "600";
 

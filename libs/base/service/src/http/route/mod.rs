@@ -11,4 +11,4 @@ pub(super) mod spec;
 pub use builder::Route;
 pub use common::{document, health, metrics, ready};
 pub(super) use signature::undescribed;
-pub use signature::{Accepted, Created, Input, Output, Signature, delete, get, post, put};
+pub use signature::{Accepted, Created, Input, Output, Signature, delete, get, patch, post, put};

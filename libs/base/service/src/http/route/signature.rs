@@ -67,7 +67,7 @@ macro_rules! methods {
     )*};
 }
 
-methods!(get GET, post POST, put PUT, delete DELETE);
+methods!(get GET, post POST, put PUT, patch PATCH, delete DELETE);
 
 pub(crate) fn undescribed<S>(method: Method, path: &str, right: Right, handler: MethodRouter<S>) -> Route<S> {
     let entry = Entry {
