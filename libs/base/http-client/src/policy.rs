@@ -88,7 +88,19 @@ impl Rules {
     /// # Errors
     /// [`Error::Forbidden`], or [`Error::Connect`] if the lookup fails.
     pub async fn addresses(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Error> {
-        let (url, reach) = self.target(&format!("https://{host}:{port}"))?;
+        self.addresses_for("https", host, port).await
+    }
+
+    /// Like [`Self::addresses`], for a protocol without encryption. The rules are those for `http`.
+    ///
+    /// # Errors
+    /// [`Error::Forbidden`], or [`Error::Connect`] if the lookup fails.
+    pub async fn unencrypted_addresses(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Error> {
+        self.addresses_for("http", host, port).await
+    }
+
+    async fn addresses_for(&self, scheme: &str, host: &str, port: u16) -> Result<Vec<SocketAddr>, Error> {
+        let (url, reach) = self.target(&format!("{scheme}://{host}:{port}"))?;
         match url.host() {
             Some(Host::Ipv4(address)) => Ok(vec![(address, port).into()]),
             Some(Host::Ipv6(address)) => Ok(vec![(address, port).into()]),

@@ -1,6 +1,7 @@
 //! The client. Connections are kept for the next request to the same server.
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,6 +9,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use http_client::{Client, Error, Options, Rules};
+use rustls::ClientConfig;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -79,6 +82,7 @@ impl From<Error> for SendError {
 #[derive(Debug, Clone)]
 pub struct Outbound {
     rules: Arc<Rules>,
+    tls: Arc<ClientConfig>,
     client: Client,
 }
 
@@ -88,14 +92,33 @@ impl Outbound {
     /// # Errors
     /// `ca_file` cannot be read or has no certificate.
     pub fn new(rules: Rules, ca_file: Option<&Path>) -> io::Result<Self> {
-        let rules = Arc::new(rules);
+        Ok(Self::with_tls(Arc::new(rules), tls::client_config(ca_file)?))
+    }
+
+    fn with_tls(rules: Arc<Rules>, tls: ClientConfig) -> Self {
         // Each request has its own timeout.
         let options = Options {
             max_idle_connections: IDLE_PER_SERVER,
             ..Options::new(CONNECT_TIMEOUT, Duration::MAX)
         };
-        let client = Client::with_policy(Arc::clone(&rules), tls::client_config(ca_file)?, options);
-        Ok(Self { rules, client })
+        let client = Client::with_policy(Arc::clone(&rules), tls.clone(), options);
+        let tls = Arc::new(tls);
+        Self { rules, tls, client }
+    }
+
+    /// A client with the same rules that shows a certificate. It shares no connections or TLS sessions with this one.
+    #[must_use]
+    pub fn with_certificate(&self, certificate: CertifiedKey) -> Self {
+        let mut tls = ClientConfig::clone(&self.tls);
+        tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certificate));
+        tls.resumption = rustls::client::Resumption::disabled();
+        Self::with_tls(Arc::clone(&self.rules), tls)
+    }
+
+    /// Whom this client trusts, for protocols that start TLS on a connection from [`Self::connect`].
+    #[must_use]
+    pub fn tls(&self) -> &Arc<ClientConfig> {
+        &self.tls
     }
 
     /// Checks a URL without connecting: its form, and its address if the host is an IP literal.
@@ -111,14 +134,15 @@ impl Outbound {
     /// # Errors
     /// [`SendError::Unusable`] or [`SendError::NoConnection`]
     pub async fn connect(&self, host: &str, port: u16) -> Result<TcpStream, SendError> {
-        let addresses = self.rules.addresses(host, port).await?;
-        match timeout(CONNECT_TIMEOUT, TcpStream::connect(&*addresses)).await {
-            Ok(connected) => connected.map_err(|error| SendError::NoConnection(error.to_string())),
-            Err(_) => Err(SendError::NoConnection(format!(
-                "none within {} s",
-                CONNECT_TIMEOUT.as_secs()
-            ))),
-        }
+        connect_to(&self.rules.addresses(host, port).await?).await
+    }
+
+    /// Connects to a server for a protocol without encryption, under the rules for `http`.
+    ///
+    /// # Errors
+    /// [`SendError::Unusable`] or [`SendError::NoConnection`]
+    pub async fn connect_unencrypted(&self, host: &str, port: u16) -> Result<TcpStream, SendError> {
+        connect_to(&self.rules.unencrypted_addresses(host, port).await?).await
     }
 
     /// Sends a request and returns the answer.
@@ -147,5 +171,15 @@ impl Outbound {
             body: body.into(),
             took: begun.elapsed(),
         })
+    }
+}
+
+async fn connect_to(addresses: &[SocketAddr]) -> Result<TcpStream, SendError> {
+    match timeout(CONNECT_TIMEOUT, TcpStream::connect(addresses)).await {
+        Ok(connected) => connected.map_err(|error| SendError::NoConnection(error.to_string())),
+        Err(_) => Err(SendError::NoConnection(format!(
+            "none within {} s",
+            CONNECT_TIMEOUT.as_secs()
+        ))),
     }
 }
