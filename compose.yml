@@ -378,6 +378,7 @@ services:
       <<: [*common, *inner_door]
       DB_FILE: /data/distributor.db
       SECRETS_KEY_FILE: /data/distributor.key
+      ENCRYPT_PAYLOADS:
       KEEP_MAX_GB:
       SMTP_URL:
       MAIL_FROM:

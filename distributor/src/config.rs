@@ -46,6 +46,11 @@ pub struct Config {
     )]
     pub secrets_key_file: PathBuf,
 
+    /// Encrypt payloads and receivers' responses with that key before they are stored (1 or 0); older rows stay readable either way
+    #[arg(long, env = "ENCRYPT_PAYLOADS", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true,
+        action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
+    pub encrypt_payloads: bool,
+
     /// PEM file with more certificate authorities to trust, for receivers, the mail server and the PostgreSQL server
     #[arg(long, env = "CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
@@ -168,6 +173,9 @@ mod tests {
             (8300, 0, 0)
         );
         config.validate().unwrap();
+        assert!(!config.encrypt_payloads);
+        let error = try_parse_from::<Config>(["distributor", "--encrypt-payloads=maybe"]).unwrap_err();
+        assert!(error.to_string().contains("ENCRYPT_PAYLOADS"), "{error}");
         let config: Config = try_parse_from(["distributor", "--allow-nets", "127.0.0.0/8,::1/128"]).unwrap();
         assert_eq!(config.allow_nets.len(), 2);
         let error = try_parse_from::<Config>(["distributor", "--allow-nets", "localhost"])

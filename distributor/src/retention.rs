@@ -78,6 +78,7 @@ mod tests {
     use super::*;
     use crate::model::distribution::NewDistribution;
     use crate::model::event::Event;
+    use crate::model::vault::Vault;
     use crate::store::{MIGRATIONS, distributions};
 
     #[tokio::test]
@@ -90,7 +91,7 @@ mod tests {
             // Without receivers it ends at once.
             let stored = db.write(move |tx| {
                 let event = Event::new("t", at, &payload, Creator::Staff, &chain);
-                distributions::insert(tx, NewDistribution::new(&owner, &event, at), &[], at)
+                distributions::insert(tx, &Vault::default(), NewDistribution::new(&owner, &event, at), &[], at)
             });
             ids.push(stored.await.unwrap());
         }

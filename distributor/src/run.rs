@@ -60,7 +60,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     };
     let (db, tasks) = (&runtime.store.db, &runtime.tasks);
     let channels = channels(&config, &shutdown)?;
-    let vault = key_file::open(&config.secrets_key_file, db).await;
+    let vault = key_file::open(&config.secrets_key_file, db, config.encrypt_payloads).await;
     let vault = vault.with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
     let storage = Storage {
         store: runtime.store.clone(),
@@ -97,7 +97,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     runtime.spawn_retention(retention::Policy {
         interest: Arc::clone(&interest),
     });
-    let streams = Streams::new(db.clone(), shutdown);
+    let streams = Streams::new(db.clone(), Arc::clone(&storage.vault), shutdown);
     let numbering = Arc::clone(&streams);
     tasks.spawn("streams", OPTIONAL, |beat, shutdown| numbering.run(beat, shutdown));
 

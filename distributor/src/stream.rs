@@ -19,7 +19,8 @@ use crate::model::event::matches;
 use crate::model::generation::family_of;
 use crate::model::report::SOURCE_SERVICE;
 use crate::model::task::SubscriptionKey;
-use crate::store::streams::{self, EventRow};
+use crate::model::vault::Vault;
+use crate::store::streams;
 
 /// Events are kept for this long, and collected for this long after the last reader has gone.
 pub(crate) const RETENTION: Duration = Duration::from_hours(24);
@@ -42,10 +43,10 @@ pub(crate) struct NumberedEvent {
 
 impl NumberedEvent {
     /// Joins the stored JSON. Serializing a struct would parse each payload again for each reader.
-    fn new(row: EventRow) -> Self {
-        let (number, at, kind, routing) = (row.position, row.happened_at, Json::from(row.data_type), row.routing);
+    fn new(number: i64, at: Timestamp, kind: &str, routing: &str, payload: &str) -> Self {
+        let kind = Json::from(kind);
         // JSON strings cannot contain raw line breaks, so this changes only whitespace.
-        let payload = row.payload.replace(['\n', '\r'], " ");
+        let payload = payload.replace(['\n', '\r'], " ");
         let message = format!(
             r#"{{"event_id":"{number}","timestamp":"{at}","data_type":{kind},"report_data":{payload},"routing":{routing},"metadata":{{"source_service":"{SOURCE_SERVICE}"}}}}"#
         );
@@ -54,13 +55,8 @@ impl NumberedEvent {
 
     /// Says that the events up to this number are missing.
     fn gap(position: i64, now: Timestamp) -> Self {
-        Self::new(EventRow {
-            position,
-            data_type: GAP.to_owned(),
-            happened_at: now,
-            routing: "{}".to_owned(),
-            payload: r#"{"reason":"events after the last one you have seen are no longer kept"}"#.to_owned(),
-        })
+        let payload = r#"{"reason":"events after the last one you have seen are no longer kept"}"#;
+        Self::new(position, now, GAP, "{}", payload)
     }
 }
 
@@ -89,6 +85,7 @@ impl Feed {
 #[derive(Debug)]
 pub(crate) struct Streams {
     db: Database,
+    vault: Arc<Vault>,
     /// The newest number.
     newest: watch::Sender<i64>,
     permits: Arc<Semaphore>,
@@ -98,9 +95,10 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    pub(crate) fn new(db: Database, shutdown: Shutdown) -> Arc<Self> {
+    pub(crate) fn new(db: Database, vault: Arc<Vault>, shutdown: Shutdown) -> Arc<Self> {
         Arc::new(Self {
             db,
+            vault,
             newest: watch::Sender::new(0),
             permits: Arc::new(Semaphore::new(READERS_MAX)),
             subscribed: Notify::new(),
@@ -239,7 +237,9 @@ impl Reader {
         for row in page.await? {
             self.at = row.position;
             if self.feed.wants(&row.data_type) {
-                self.waiting.push_back(NumberedEvent::new(row));
+                let payload = self.streams.vault.open_payload(row.payload)?;
+                let event = NumberedEvent::new(row.position, row.happened_at, &row.data_type, &row.routing, &payload);
+                self.waiting.push_back(event);
             }
         }
         Ok(self.at != after)

@@ -132,7 +132,7 @@ async fn status(
 async fn attempts(State(app): AppState, caller: Caller, Path(id): Path<DistributionId>) -> Result<Json<AttemptList>> {
     let attempts = app.storage.read(move |cx| {
         distributions::get(cx.tx, &caller.tenant, caller.creator, &id)?;
-        Ok(listings::attempts(cx.tx, &id)?)
+        Ok(listings::attempts(cx.tx, cx.vault, &id)?)
     });
     let attempts = attempts.await?;
     Ok(Json(AttemptList { attempts }))

@@ -119,7 +119,7 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
         started_at,
         response_time_ms: (storage.clock.timestamp().as_millis() - started_at.as_millis()).max(0),
         response_status: reply.map(|reply| reply.status.as_u16()),
-        response_body: reply.map(|reply| excerpt(&reply.body)),
+        response_body: reply.and_then(|reply| storage.vault.seal_payload(excerpt(&reply.body)).ok()),
     };
     Attempt {
         verdict: classify(&result, max_retries),
@@ -153,7 +153,8 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
             (configuration, secrets, destination.field_mapping.0, destination.creator)
         }
     };
-    let body = match webhook::body(&delivery.data_type, delivery.created_at, &delivery.payload, &renamed) {
+    let payload = cx.vault.open_payload(delivery.payload)?;
+    let body = match webhook::body(&delivery.data_type, delivery.created_at, &payload, &renamed) {
         Ok(body) => body,
         Err(error) => {
             return Ok(Loaded::Skipped(dead(format!(

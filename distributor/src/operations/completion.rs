@@ -93,7 +93,7 @@ fn send_callback(cx: &mut Context<'_>, of: &str, url: &SealedText, callback: New
         callback_of: Some(of),
         ..callback
     };
-    distributions::insert(cx.tx, callback, &[receiver], cx.now)?;
+    distributions::insert(cx.tx, cx.vault, callback, &[receiver], cx.now)?;
     Ok(())
 }
 
@@ -108,6 +108,7 @@ fn announce_report(
     let Some((subscription, report)) = subscription.zip(distributions::content(cx.tx, id)?) else {
         return Ok(());
     };
+    let content = cx.vault.open_payload(report.payload)?;
     let payload = payload_json(&ReportDistributed {
         event_id: new_id(),
         timestamp: cx.now,
@@ -115,8 +116,8 @@ fn announce_report(
         report_data: ReportData {
             report_id: id,
             report_type: &report.data_type,
-            report_period: period_of(&report.payload),
-            file_size_bytes: report.payload.len(),
+            report_period: period_of(&content),
+            file_size_bytes: content.len(),
         },
         metadata: ReportMetadata {
             source_service: SOURCE_SERVICE,

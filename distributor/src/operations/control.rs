@@ -101,5 +101,5 @@ pub(crate) fn send_test(cx: &mut Context<'_>, caller: &Caller, id: &DestinationI
         address: Address::Registered(destination.id),
         creator: destination.creator,
     };
-    Ok(distributions::insert(cx.tx, test, &[receiver], cx.now)?)
+    Ok(distributions::insert(cx.tx, cx.vault, test, &[receiver], cx.now)?)
 }

@@ -25,7 +25,10 @@ pub(crate) fn export(cx: &mut Context<'_>, owner: &TenantId, person: &Person) ->
         if bytes > PAGE_BYTES {
             break;
         }
-        let payload = distributions::content(cx.tx, &mention.id)?.map(|content| content.payload);
+        let payload = distributions::content(cx.tx, &mention.id)?;
+        let payload = payload
+            .map(|content| cx.vault.open_payload(content.payload))
+            .transpose()?;
         bytes += payload.as_ref().map_or(0, String::len);
         exported.push(ExportedDistribution {
             distribution_id: mention.id,

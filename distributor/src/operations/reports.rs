@@ -31,7 +31,7 @@ pub(crate) fn send(
     let registered = destinations::subscribers(cx.tx, &to.owner)?;
     let receivers = route_to_subscription(cx, to, &event, &registered)?;
     if streams::open_since(cx.tx, &to.owner, cx.now)?.is_some() {
-        streams::add(cx.tx, &to.owner, None, &event, cx.now)?;
+        streams::add(cx.tx, cx.vault, &to.owner, None, &event, cx.now)?;
     }
     let distribution = NewDistribution {
         idempotency_key: Some(key),
@@ -40,7 +40,7 @@ pub(crate) fn send(
         subscription_id: Some(&to.spec.subscription_id),
         ..NewDistribution::new(&to.owner, &event, cx.now)
     };
-    let id = distributions::insert(cx.tx, distribution, &receivers, cx.now)?;
+    let id = distributions::insert(cx.tx, cx.vault, distribution, &receivers, cx.now)?;
     if receivers.is_empty() {
         refresh(cx, &id)?;
     }

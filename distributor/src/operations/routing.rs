@@ -61,7 +61,7 @@ impl Router {
             ..*event
         };
         if self.stream_since.is_some_and(|since| since <= event.at) {
-            streams::add(cx.tx, &self.owner, None, event, cx.now)?;
+            streams::add(cx.tx, cx.vault, &self.owner, None, event, cx.now)?;
         }
         let subscribed = self.destinations.iter().filter(|known| known.wants(event));
         routing.receivers.splice(..0, subscribed.map(Receiver::from));
@@ -127,7 +127,7 @@ impl Router {
                 max_retries,
                 ..NewDistribution::new(&self.owner, event, cx.now)
             };
-            distributions::insert(cx.tx, distribution, &receivers, cx.now)?;
+            distributions::insert(cx.tx, cx.vault, distribution, &receivers, cx.now)?;
         }
         Ok(())
     }
@@ -141,7 +141,7 @@ pub(super) fn route_to_subscription(
     registered: &[Subscriber],
 ) -> Result<Vec<Receiver>> {
     if stored.spec.has_channel(Channel::DashboardNotification) {
-        streams::add(cx.tx, &stored.owner, Some(stored), event, cx.now)?;
+        streams::add(cx.tx, cx.vault, &stored.owner, Some(stored), event, cx.now)?;
     }
     let (receivers, diagnostics) = stored.receivers(registered, cx.vault)?;
     warnings::record(cx.tx, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;

@@ -165,7 +165,7 @@ fn store(
         }
         Origin::Batch(batch) => (distribution.batch_id, distribution.is_held) = (Some(&batch.id), batch.is_sequential),
     }
-    let id = distributions::insert(cx.tx, distribution, &routing.receivers, cx.now)?;
+    let id = distributions::insert(cx.tx, cx.vault, distribution, &routing.receivers, cx.now)?;
     let destinations = routing.receivers.len();
     let details = AuditDetails::Submission {
         data_type: submission.data_type.clone(),

@@ -15,7 +15,7 @@ use crate::model::configuration::Configuration;
 use crate::model::distribution::{Address, NewDistribution, Receiver, TIMEOUT_DEFAULT};
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::task::Task;
-use crate::model::vault::Sealed;
+use crate::model::vault::{Sealed, StoredPayload};
 
 /// Most deliveries that one request replays. It keeps the transaction short.
 const REPLAY_MAX: u32 = 1_000;
@@ -79,7 +79,7 @@ pub(crate) struct Outgoing {
     pub(crate) max_retries: Option<i64>,
     #[serde(with = "null_as_default")]
     pub(crate) chain: Chain,
-    pub(crate) payload: String,
+    pub(crate) payload: StoredPayload,
 }
 
 pub(crate) fn outgoing(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Outgoing>> {
@@ -99,7 +99,7 @@ pub(crate) struct Exchange {
     pub(crate) started_at: Timestamp,
     pub(crate) response_time_ms: i64,
     pub(crate) response_status: Option<u16>,
-    pub(crate) response_body: Option<String>,
+    pub(crate) response_body: Option<StoredPayload>,
 }
 
 /// What a delivery belongs to.

@@ -13,11 +13,12 @@ use super::creators::hidden_from;
 use super::{Result, deliveries};
 use crate::model::distribution::{Distribution, NewDistribution, Receiver};
 use crate::model::stored::null_as_default;
-use crate::model::vault::SealedText;
+use crate::model::vault::{SealedText, StoredPayload, Vault};
 
 /// Stores a distribution with a delivery and a job for each receiver. Without receivers it is completed at once.
 pub(crate) fn insert(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     mut distribution: NewDistribution<'_>,
     receivers: &[Receiver],
     now: Timestamp,
@@ -27,7 +28,10 @@ pub(crate) fn insert(
     }
     tx.insert("distribution_jobs", &distribution)?;
     let payload = "INSERT INTO distribution_payloads (distribution_id, payload) VALUES ($1, $2)";
-    tx.send(payload, params![distribution.id, distribution.payload])?;
+    tx.send(
+        payload,
+        params![distribution.id, vault.seal_payload(distribution.payload)?],
+    )?;
     for receiver in receivers {
         deliveries::insert(tx, &distribution, receiver, now)?;
     }
@@ -116,7 +120,7 @@ pub(crate) fn mark_notified(tx: &mut dyn Transaction, id: &DistributionId) -> Re
 #[derive(Debug, Deserialize)]
 pub(crate) struct Content {
     pub(crate) data_type: String,
-    pub(crate) payload: String,
+    pub(crate) payload: StoredPayload,
 }
 
 /// None if the payload was erased.

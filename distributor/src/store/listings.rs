@@ -20,6 +20,7 @@ use super::creators::hidden_from;
 use crate::model::caller::Caller;
 use crate::model::distribution::{batch_details, percentage};
 use crate::model::page::Page;
+use crate::model::vault::{StoredPayload, Vault};
 
 /// Most data types, and most destinations, in the statistics.
 const STATS_MAX: u32 = 100;
@@ -53,14 +54,26 @@ pub(crate) fn deliveries(tx: &mut dyn Transaction, of: &DistributionId) -> Resul
 }
 
 /// The attempts of a distribution, oldest first.
-pub(crate) fn attempts(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<Attempt>> {
-    tx.query_as(
+pub(crate) fn attempts(tx: &mut dyn Transaction, vault: &Vault, of: &DistributionId) -> Result<Vec<Attempt>> {
+    #[derive(Deserialize)]
+    struct Response {
+        response_body: Option<StoredPayload>,
+    }
+    let rows = tx.query(
         "SELECT delivery_id AS webhook_id, destination_name AS destination, attempt_number, a.status, a.started_at,
              a.response_time_ms, response_status_code AS response_status, response_body, a.error_message
          FROM distribution_attempts AS a JOIN distribution_deliveries AS d ON d.id = delivery_id
          WHERE distribution_id = $1 ORDER BY a.started_at, attempt_number LIMIT $2",
         params![of, LIMIT_MAX],
-    )
+    )?;
+    let attempt = |row: &db::Row| {
+        let body = row.parse::<Response>()?.response_body;
+        Ok(Attempt {
+            response_body: body.map(|body| vault.open_payload(body)).transpose()?,
+            ..row.parse()?
+        })
+    };
+    rows.iter().map(attempt).collect()
 }
 
 /// A delivery of a report that the caller may see.

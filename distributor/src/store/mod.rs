@@ -28,9 +28,10 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
     include_str!("../../migrations/0005_streams_rules_privacy.sql"),
     include_str!("../../migrations/0006_creators_chains_warnings.sql"),
     include_str!("../../migrations/0007_alerts_event_generations.sql"),
+    include_str!("../../migrations/0008_tenants_data_types.sql"),
 ]);
 
 /// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.
-pub(crate) const SELF_FILLED_TABLES: &[&str] = &["alerts_followed", "stream_head", "streams"];
+pub(crate) const SELF_FILLED_TABLES: &[&str] = &["alerts_followed", "key_check", "stream_head", "streams"];
 
 type Result<T> = std::result::Result<T, db::DbError>;

@@ -14,6 +14,7 @@ use crate::model::report::EventRouting;
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::subscription::StoredSubscription;
 use crate::model::task::SubscriptionKey;
+use crate::model::vault::{StoredPayload, Vault};
 
 /// Most events that one transaction numbers.
 const NUMBERED_MAX: u32 = 1_000;
@@ -31,7 +32,7 @@ struct NewEvent<'a> {
     happened_at: Timestamp,
     created_at: Timestamp,
     routing: Json<EventRouting<'a>>,
-    payload: &'a str,
+    payload: StoredPayload,
     data_subject: Option<&'a str>,
     #[serde(with = "null_as_default")]
     creator: Creator,
@@ -40,6 +41,7 @@ struct NewEvent<'a> {
 /// Adds an event to the feed of a subscription, or without one to the feed of all events.
 pub(crate) fn add(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     subscription: Option<&StoredSubscription>,
     event: &Event<'_>,
@@ -56,7 +58,7 @@ pub(crate) fn add(
             event.kind,
             subscription.map(|subscription| &subscription.spec),
         )),
-        payload: event.payload,
+        payload: vault.seal_payload(event.payload)?,
         data_subject: event.data_subject,
         creator: event.creator,
     };
@@ -130,7 +132,7 @@ pub(crate) struct EventRow {
     pub(crate) happened_at: Timestamp,
     /// JSON, like `payload`.
     pub(crate) routing: String,
-    pub(crate) payload: String,
+    pub(crate) payload: StoredPayload,
 }
 
 /// The next events of a feed that the reader may see.
