@@ -11,11 +11,14 @@ use serde::Deserialize;
 
 use crate::job::{Job, Time};
 use crate::lanes::Room;
+use crate::limits::{Slots, millis_after};
 
 /// Keeps a `LIMIT` within `BIGINT`, whatever the caller allows.
 const CLAIM_MAX: usize = usize::MAX / 2;
 /// After a pause, a lane runs one trial job. If its worker never reports a result, another trial starts after this long.
 const TRIAL_MS: i64 = 60_000;
+/// How soon a worker looks again at a rate-limited lane from which another worker is claiming.
+const CONTENDED_MS: i64 = 10;
 /// Gives jobs to the claim `$1` at the time `$2`.
 const BEGIN_RUN: &str = "UPDATE jobs SET state = 'running', run = run + 1, worker = $1, begun_at = coalesce(begun_at, $2), is_executing = 0";
 
@@ -37,6 +40,8 @@ pub(crate) struct Head {
     pub(crate) due_at: i64,
     /// The end of the lane's pause, or 0 if the lane is not paused.
     pub(crate) paused_until: i64,
+    /// From when the lane's rate limit lets a job start, if it has one.
+    pub(crate) next_slot_us: Option<i64>,
 }
 
 /// Claims at most `places` jobs under the unique name `WORKER/NUMBER`. `free` says how many more jobs a lane may run.
@@ -78,14 +83,24 @@ pub(crate) fn claim_within(
     for head in heads {
         let left = rooms.entry(head.lane.clone()).or_insert_with(|| room_of(&head.lane));
         let room = left.for_jobs(head.is_retry);
-        let room = room.min(places.saturating_sub(claimed.jobs.len()));
-        let possible_at = head.due_at.max(head.paused_until);
+        let mut room = room.min(places.saturating_sub(claimed.jobs.len()));
+        let next_slot = head.next_slot_us.map_or(0, millis_after);
+        let possible_at = head.due_at.max(head.paused_until).max(next_slot);
         if room == 0 {
             continue;
         }
         if possible_at > now {
             claimed.expect_at(possible_at);
             continue;
+        }
+        let mut slots = None;
+        if head.next_slot_us.is_some() {
+            slots = Slots::lock(tx, &head.lane)?;
+            room = room.min(slots.map_or(0, |slots| slots.free(now)));
+            if room == 0 {
+                claimed.expect_at(now + CONTENDED_MS);
+                continue;
+            }
         }
         let after_pause = head.paused_until > 0;
         if after_pause && !begin_trial(tx, &head, now)? {
@@ -95,6 +110,9 @@ pub(crate) fn claim_within(
         let first = "lane = $3 AND priority = $4 AND is_retry = $5 AND due_at <= $2 ORDER BY due_at LIMIT $6";
         let values = params![name, now, head.lane, head.priority, head.is_retry, limit];
         let begun = claimed.take(tx, now, first, values, after_pause)?;
+        if let Some(slots) = slots.filter(|_| begun > 0) {
+            claimed.expect_at(slots.take(tx, &head.lane, begun, now)?);
+        }
         if !after_pause && (1..room).contains(&begun) {
             // The lane may have a job that is due soon.
             claimed.expect_at(now);
@@ -143,11 +161,12 @@ impl Claimed {
     }
 }
 
-/// Claims the job `id` if it is due and its lane is not paused.
+/// Claims the job `id` if it is due and its lane is neither paused nor rate-limited.
 pub(crate) fn claim_one(tx: &mut dyn Transaction, name: &str, now: i64, id: &str) -> Result<Option<Job>, DbError> {
     let sql = sql!(
         "{BEGIN_RUN} WHERE id = $3 AND state = 'waiting' AND due_at <= $2
              AND NOT EXISTS (SELECT 1 FROM lanes WHERE lanes.lane = jobs.lane AND paused_until > 0)
+             AND NOT EXISTS (SELECT 1 FROM lane_limits WHERE lane_limits.lane = jobs.lane)
          RETURNING {}",
         columns::<Job>()
     );
@@ -208,8 +227,9 @@ pub(crate) fn heads(tx: &mut dyn Transaction) -> Result<Vec<Head>, DbError> {
                      AND (later.lane, later.priority, later.is_retry) >= (heads.lane, heads.priority + 0, heads.is_retry + 1)
                  ORDER BY later.lane, later.priority, later.is_retry, later.due_at LIMIT 1)
          )
-         SELECT heads.lane, heads.priority, heads.is_retry, heads.due_at, coalesce(lanes.paused_until, 0) AS paused_until
-         FROM heads LEFT JOIN lanes ON lanes.lane = heads.lane",
+         SELECT heads.lane, heads.priority, heads.is_retry, heads.due_at, coalesce(lanes.paused_until, 0) AS paused_until,
+             last_slot_us + interval_us AS next_slot_us
+         FROM heads LEFT JOIN lanes ON lanes.lane = heads.lane LEFT JOIN lane_limits ON lane_limits.lane = heads.lane",
         &[],
     )
 }

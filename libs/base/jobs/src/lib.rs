@@ -10,6 +10,7 @@
 //! - [`claim`]: which job is next.
 //! - [`lanes`]: how many jobs a lane may run at once. A *lane* groups the jobs that need the same thing, such as one
 //!   receiver, so that a broken receiver delays only its own jobs.
+//! - [`limits`]: how many jobs a lane may start in a period.
 //! - [`worker`]: claims jobs and runs them until shutdown. It abandons a job that keeps crashing the process, or whose result
 //!   cannot be recorded.
 
@@ -19,6 +20,7 @@ mod handler;
 mod isolation;
 mod job;
 pub mod lanes;
+pub mod limits;
 mod pauses;
 pub mod queue;
 mod run;

@@ -15,6 +15,8 @@ pub const TABLES: &str = concat!(
     include_str!("../migrations/0001_queue.sql"),
     "-- upgrade: jobs_version\n",
     include_str!("../migrations/0002_retries_and_crashes.sql"),
+    "-- upgrade: jobs_version\n",
+    include_str!("../migrations/0003_lane_limits.sql"),
 );
 
 /// Stores [`values_of`] a job.
@@ -118,7 +120,16 @@ pub fn resume(tx: &mut dyn Transaction, lane: &str, now: impl Time) -> Result<()
     Ok(())
 }
 
-/// Schedules a job that was stored as [`HELD`]. False if there is no such job.
+/// Makes a job that waits [`HELD`]. It still expires.
+///
+/// # Errors
+/// Those of the database.
+pub fn hold(tx: &mut dyn Transaction, id: &str) -> Result<(), DbError> {
+    let update = "UPDATE jobs SET due_at = $2 WHERE id = $1 AND state = 'waiting'";
+    tx.send(update, params![id, HELD])
+}
+
+/// Schedules a job that is [`HELD`]. False if there is no such job.
 ///
 /// # Errors
 /// Those of the database.
@@ -157,7 +168,7 @@ pub struct Load {
     pub waiting_jobs: i64,
     /// Lanes that pause after an outage.
     pub paused_lanes: i64,
-    /// How long the most overdue job has been due, in milliseconds. Paused lanes do not count.
+    /// How long the most overdue job has been due, in milliseconds. Paused and rate-limited lanes do not count.
     pub late_ms: i64,
 }
 
@@ -181,7 +192,7 @@ pub fn load(tx: &mut dyn Transaction, now: impl Time) -> Result<Load, DbError> {
 pub fn late_ms(tx: &mut dyn Transaction, now: impl Time) -> Result<i64, DbError> {
     let due = heads(tx)?
         .into_iter()
-        .filter(|head| head.paused_until == 0)
+        .filter(|head| head.paused_until == 0 && head.next_slot_us.is_none())
         .map(|head| head.due_at)
         .min();
     Ok(due.map_or(0, |due| (now.millis() - due).max(0)))

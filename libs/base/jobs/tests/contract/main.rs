@@ -5,6 +5,7 @@
 mod crashes;
 mod database;
 mod holds;
+mod limits;
 mod poison;
 mod postgres;
 mod queue;

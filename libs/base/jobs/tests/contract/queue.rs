@@ -12,7 +12,7 @@ use jobs::{Database, Job, Priority};
 use super::each_kind;
 
 /// When jobs expire, unless a test says otherwise.
-const FAR: i64 = 1_000_000_000;
+pub(super) const FAR: i64 = 1_000_000_000;
 
 fn new_job(id: &'static str, lane: &'static str, priority: Priority, due_at: i64) -> NewJob<'static> {
     NewJob {
@@ -26,19 +26,19 @@ fn new_job(id: &'static str, lane: &'static str, priority: Priority, due_at: i64
     }
 }
 
-async fn add(db: &Database, id: &'static str, lane: &'static str, priority: Priority, due_at: i64) {
+pub(super) async fn add(db: &Database, id: &'static str, lane: &'static str, priority: Priority, due_at: i64) {
     let job = new_job(id, lane, priority, due_at);
     db.write(move |tx| enqueue(tx, &job)).await.unwrap();
 }
 
-async fn claim_at(db: &Database, now: i64, places: usize, oldest_first: bool) -> Claimed {
+pub(super) async fn claim_at(db: &Database, now: i64, places: usize, oldest_first: bool) -> Claimed {
     let name = uuid::Uuid::new_v4().to_string();
     db.write(move |tx| claim(tx, &name, now, places, oldest_first, &|_| 10))
         .await
         .unwrap()
 }
 
-fn ids(claimed: &Claimed) -> Vec<&str> {
+pub(super) fn ids(claimed: &Claimed) -> Vec<&str> {
     claimed.jobs.iter().map(|job| job.id.as_str()).collect()
 }
 
@@ -218,7 +218,7 @@ async fn the_released_tables_are_upgraded_with_their_jobs() {
     for fresh in each_kind().await {
         let db = fresh.db;
         let as_released = |tx: &mut dyn jobs::Transaction| {
-            let drop = "DROP TABLE jobs; DROP TABLE lanes; DROP TABLE workers; DROP TABLE jobs_version;";
+            let drop = "DROP TABLE jobs; DROP TABLE lanes; DROP TABLE lane_limits; DROP TABLE workers; DROP TABLE jobs_version;";
             let rows = "INSERT INTO jobs VALUES ('failed', 'send', '{}', 'a', 2, 'waiting', 1, 99, 1, 1, 1000, NULL, NULL, '400');
                         INSERT INTO jobs VALUES ('fresh', 'send', '{}', 'a', 2, 'waiting', 2, 99, 0, 0, 0, NULL, NULL, NULL);
                         INSERT INTO lanes VALUES ('a', 1, 0)";
