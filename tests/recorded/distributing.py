@@ -10,6 +10,7 @@ from scenario import Row, Scenario
 REGISTER = "/destinations/register"
 SUBMIT = "/distribution/submit"
 BULK = "/distribution/bulk-submit"
+CALLBACK_SECRET = "/distribution/callback-secret"
 RULES = "/distribution/rules"
 SUBSCRIBE = "/reporting/subscribe"
 LONG_AGO = "2020-03-01T00:00:00Z"

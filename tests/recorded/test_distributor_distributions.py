@@ -2,7 +2,7 @@
 
 import threading
 
-from distributing import BULK, LONG_AGO, RULES, SUBMIT, register, submission, submit, submit_batch
+from distributing import BULK, CALLBACK_SECRET, LONG_AGO, RULES, SUBMIT, register, submission, submit, submit_batch
 from jsontext import AWKWARD, Raw
 from peers import Reply
 from processes import wait_for
@@ -28,6 +28,7 @@ def complete(s: Scenario) -> Row:
 
 
 def test_submissions(s: Scenario) -> None:
+    s.get(CALLBACK_SECRET)
     register(s, "shop", s.url("/shop"), "invoice")
     sent = submit(s, complete(s), {"dronedispatch-chain": "1"})
     s.sent()
@@ -52,6 +53,7 @@ def test_submissions(s: Scenario) -> None:
 
 
 def test_statuses(s: Scenario) -> None:
+    s.get(CALLBACK_SECRET)
     s.get("/distribution/list")
     s.get("/distribution/stats")
     release = threading.Event()
@@ -103,6 +105,7 @@ def test_statuses(s: Scenario) -> None:
 
 
 def test_batches(s: Scenario) -> None:
+    s.get(CALLBACK_SECRET)
     register(s, "shop", s.url("/shop"))
     register(s, "broken", s.url("/broken", Reply(500)))
     register(s, "closed", s.url("/closed"), status="maintenance")

@@ -46,6 +46,7 @@ TABLES = {
     "kvstore_a": [(r"GET /ready/voting", PUBLIC), (r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock|status).*", "")],
     "distributor": [
         (r"GET /api/v1/distribution/without-creator", STAFF),
+        (r"GET /api/v1/distribution/callback-secret", "operator"),
         (r"GET /api/v1/(distribution|destinations|reporting)/.*", f"customer {STAFF}"),
         (r"POST /api/v1/distribution/(export|erase)", ""),
         (r"\w+ /api/v1/distribution/.*", "operator"),

@@ -7,13 +7,14 @@ use axum::extract::{FromRequestParts, State};
 use distributor_api::Creator;
 use http::request::Parts;
 use service::Tasks;
-use service::auth::Principal;
+use service::auth::{Principal, Right};
 use service::http::route::{Input, Route};
 use service::http::{ApiError, detached};
 use tokio::sync::watch;
 
 use crate::channels::Channels;
 use crate::model::caller::Caller;
+use crate::model::ownership::Key;
 use crate::operations::{Context, Storage};
 use crate::orders::Interest;
 use crate::reporting::Generator;
@@ -75,13 +76,20 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self> {
         let Ok(principal) = Principal::from_request_parts(parts, state).await;
+        let creator = if principal.is_customer() {
+            Creator::Customer
+        } else {
+            Creator::Staff
+        };
         Ok(Self {
             tenant: principal.tenant.as_str().into(),
-            creator: if principal.is_customer() {
-                Creator::Customer
-            } else {
-                Creator::Staff
-            },
+            creator,
+            key: (!principal.is_open()).then(|| Key {
+                id: principal.id.clone(),
+                name: principal.name.clone(),
+                creator,
+            }),
+            is_admin: principal.may(Right::Admin),
             chain: Chain::from_headers(&parts.headers)?,
         })
     }

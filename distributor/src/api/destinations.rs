@@ -1,41 +1,60 @@
 //! `/destinations/…`
 
-use api_common::Pagination;
+use std::sync::Arc;
+
 use api_common::checks::period;
 use axum::extract::State;
 use distributor_api::DestinationId;
 use distributor_api::audit::AuditAction;
 use distributor_api::destination::{
-    AcceptedTest, DestinationChange, DestinationList, DestinationQuery, DestinationSummary, DestinationWithSecret,
-    NewDestination, ReplayPeriod, WithoutCreator,
+    AcceptedTest, DeletedDestination, DestinationDetails, DestinationList, DestinationQuery, DestinationWithSecret,
+    NewDestination, Protocol, ReplayPeriod, WithoutCreator,
 };
 use distributor_api::distribution::Replayed;
-use service::auth::{Principal, Right};
-use service::http::route::{get, post, put};
+use distributor_api::ownership::{ListQuery, TenantQuery};
+use http::Method;
+use service::auth::Right;
+use service::http::route::{delete, get, patch, post, put};
 use service::http::{Created, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
+use super::read_only::EditedDestination;
 use super::{misspelt, warnings};
 use crate::model::caller::Caller;
 use crate::model::destination::Destination;
-use crate::model::vault::new_webhook_secret;
+use crate::model::masking::Update;
+use crate::model::ownership::{Selection, readable_tenant};
+use crate::operations::change::change_destination;
 use crate::operations::configure::save_destination;
 use crate::operations::control;
-use crate::store::{creators, destinations};
+use crate::operations::delete::delete_destination;
+use crate::store::{catalog, creators, destinations};
 
-pub(super) fn routes() -> [AppRoute; 7] {
+pub(super) fn routes() -> [AppRoute; 9] {
     [
         post("/destinations/register", Right::ChangeOwn, register)
             .doc("registerDestination", "Register a destination")
             .returns(201, "Registered. The secret signs its webhooks, and is shown only here")
             .errors(&[409]),
         get("/destinations/list", Right::ReadOwn, list).doc("listDestinations", "List the destinations"),
-        put("/destinations/{id}", Right::ChangeOwn, update)
-            .doc("changeDestination", "Change some fields of a destination")
-            .errors(&[404, 409]),
-        post("/destinations/{id}/rotate-secret", Right::ChangeOwn, rotate_secret)
-            .doc("rotateSecret", "Get a new secret; for 24 hours both sign")
+        get("/destinations/{id}", Right::ReadOwn, show)
+            .doc("getDestination", "Get a destination, with its secrets masked")
             .errors(&[404]),
+        patch("/destinations/{id}", Right::ChangeOwn, change)
+            .doc("patchDestination", "Change some fields or headers of a destination")
+            .errors(&[404, 409]),
+        put("/destinations/{id}", Right::ChangeOwn, change)
+            .doc(
+                "changeDestination",
+                "Change some fields of a destination; `headers` replaces all headers",
+            )
+            .errors(&[404, 409]),
+        delete("/destinations/{id}", Right::ChangeOwn, remove)
+            .doc(
+                "deleteDestination",
+                "Delete a destination that no rule or subscription names",
+            )
+            .errors(&[404, 409]),
         post("/destinations/{id}/replay", Right::ChangeOwn, replay)
             .doc("replayDestination", "Retry the deliveries that failed in a period")
             .errors(&[404]),
@@ -58,6 +77,9 @@ async fn register(
     Json(fields): Json<NewDestination>,
 ) -> Result<Created<DestinationWithSecret>> {
     let (vault, now) = (&app.storage.vault, app.storage.clock.timestamp());
+    if fields.0.secret.is_some() && fields.0.protocol != Some(Protocol::Rest) {
+        warnings.add("secret has no effect; only the protocol REST is signed");
+    }
     let destination = Destination::new(fields, &caller, &app.channels, vault, now)?;
     warnings::of_destination(&destination, &vault.open(&destination.configuration)?, &warnings);
     let registered = app.write_subscribers(move |cx| {
@@ -68,28 +90,53 @@ async fn register(
     registered.await.map(Created)
 }
 
-async fn update(
+async fn show(
     State(app): AppState,
-    principal: Principal,
+    caller: Caller,
+    Path(id): Path<DestinationId>,
+    Query(query): Query<TenantQuery>,
+) -> Result<Json<DestinationDetails>> {
+    let (owner, reader) = (readable_tenant(&caller, query.tenant)?, caller.creator);
+    let found = app
+        .storage
+        .read(move |cx| catalog::destination(cx.tx, reader, &owner, &id)?.details(reader, cx.vault));
+    Ok(Json(found.await?))
+}
+
+/// Handles `PUT` and `PATCH`.
+async fn change(
+    State(app): AppState,
+    method: Method,
     caller: Caller,
     Path(id): Path<DestinationId>,
     warnings: Warnings,
-    Json(change): Json<DestinationChange>,
-) -> Result<Json<DestinationSummary>> {
-    let channels = app.channels.clone();
-    let changed = app.write_subscribers(move |cx| {
-        let old = destinations::lock(cx.tx, &caller, &id)?;
-        if let Some(change) = change.configuration.as_ref().filter(|_| !principal.is_open()) {
-            cx.vault.open(&old.configuration)?.check_move(change)?;
-        }
-        let changed = old.changed(change.clone(), caller.creator, &channels, cx.vault, cx.now)?;
-        save_destination(cx, &changed, AuditAction::Update)?;
-        jobs::queue::resume(cx.tx, &id, cx.now)?;
-        Ok((cx.vault.open(&changed.configuration)?, changed))
-    });
-    let (configuration, changed) = changed.await?;
-    warnings::of_destination(&changed, &configuration, &warnings);
-    Ok(Json(changed.into()))
+    EditedDestination(change, copies): EditedDestination,
+) -> Result<Json<DestinationDetails>> {
+    let update = if method == Method::PATCH {
+        Update::Patch
+    } else {
+        Update::Put
+    };
+    if change.secret.is_some() {
+        warnings.add("secret is ignored; POST /destinations/ID/rotate-secret changes it");
+    }
+    let (channels, vault, reader) = (app.channels.clone(), Arc::clone(&app.storage.vault), caller.creator);
+    let changed =
+        app.write_subscribers(move |cx| change_destination(cx, &caller, &id, change.clone(), update, &channels));
+    let (old, new) = changed.await?;
+    warnings::of_destination(&new, &vault.open(&new.configuration)?, &warnings);
+    let details = new.details(reader, &vault)?;
+    copies.warn_if_edited([&old.summary(reader, &vault), &details.summary], &warnings);
+    Ok(Json(details))
+}
+
+async fn remove(
+    State(app): AppState,
+    caller: Caller,
+    Path(id): Path<DestinationId>,
+) -> Result<Json<DeletedDestination>> {
+    let deleted = app.write_subscribers(move |cx| delete_destination(cx, &caller, &id));
+    deleted.await.map(Json)
 }
 
 async fn list(
@@ -97,33 +144,17 @@ async fn list(
     caller: Caller,
     Query(query): Query<DestinationQuery>,
 ) -> Result<Json<DestinationList>> {
-    let mut found = app
+    let common = ListQuery {
+        all_tenants: query.all_tenants,
+        tenant: query.tenant,
+        limit: query.limit,
+        offset: query.offset,
+    };
+    let (selection, status, protocol) = (Selection::new(&caller, common)?, query.status, query.protocol);
+    let listed = app
         .storage
-        .read(move |cx| Ok(destinations::list(cx.tx, &caller)?))
-        .await?;
-    found.retain(|destination| {
-        query.protocol.is_none_or(|protocol| protocol == destination.protocol)
-            && query.status.is_none_or(|status| status == destination.status)
-    });
-    let count = found.len();
-    Ok(Json(DestinationList {
-        destinations: found.into_iter().map(Into::into).collect(),
-        pagination: Pagination::new(count as u64, count as u64, 0, count),
-    }))
-}
-
-async fn rotate_secret(
-    State(app): AppState,
-    caller: Caller,
-    Path(id): Path<DestinationId>,
-) -> Result<Json<DestinationWithSecret>> {
-    let secret = new_webhook_secret()?;
-    let rotated = app.storage.write(move |cx| {
-        let destination = destinations::lock(cx.tx, &caller, &id)?.rotated(&secret, cx.vault, cx.now)?;
-        save_destination(cx, &destination, AuditAction::RotateSecret)?;
-        destination.with_secret(cx.vault)
-    });
-    rotated.await.map(Json)
+        .read(move |cx| catalog::destinations(cx.tx, cx.vault, caller.creator, &selection, status, protocol));
+    Ok(Json(listed.await?))
 }
 
 async fn replay(

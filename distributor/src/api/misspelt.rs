@@ -77,6 +77,27 @@ pub(super) const TO: LimitingField = LimitingField {
     synonyms: &["todate", "until", "before", "end", "enddate"],
     otherwise: "everything up to now would be sent again",
 };
+pub(super) const SECRET: LimitingField = LimitingField {
+    field: "secret",
+    synonyms: &["key", "newsecret"],
+    otherwise: "the new secret would be a random one",
+};
+pub(super) const OLD_SECRET_VALID_SEC: LimitingField = LimitingField {
+    field: "old_secret_valid_sec",
+    synonyms: &["graceperiod", "graceperiodsecond", "overlap", "expiresin"],
+    otherwise: "the old secret would sign for 24 more hours",
+};
+
+/// Rejects a change that names a tenant, as reading does. It would hit the row of the same name in the caller's own tenant.
+pub(super) fn reject_tenant(warnings: &Warnings) -> Result<(), ApiError> {
+    warnings.parameters(&[]);
+    let is_tenant = |path: &String| ["tenant", "all_tenants"].contains(&path.as_str());
+    let Some(path) = warnings.unknown_paths().into_iter().find(is_tenant) else {
+        return Ok(());
+    };
+    let detail = format!("{path:?} is only for reading; a key changes only what its own tenant has. Nothing was done");
+    Err(ApiError::malformed(detail).with_field(path))
+}
 
 impl LimitingField {
     /// Rejects the request if one of its unknown names probably stands for this field.

@@ -11,10 +11,13 @@ mod misspelt;
 mod patterns;
 mod privacy;
 mod rate_limit;
+mod read_only;
 mod reporting;
 mod rules;
+mod secrets;
 mod stream;
 mod submit;
+mod subscriptions;
 mod warnings;
 
 use std::sync::Arc;
@@ -33,10 +36,13 @@ pub(crate) fn routes(metrics: Metrics, tasks: Tasks) -> Routes<Arc<App>> {
     let api = Routes::new()
         .group("distributions", submit::routes())
         .group("distributions", distributions::routes())
+        .group("distributions", secrets::callback_routes())
         .group("destinations", destinations::routes())
+        .group("destinations", [secrets::destination_route()])
         .group("rules", rules::routes())
         .group("people", privacy::routes())
         .group("reports", reporting::routes())
+        .group("reports", subscriptions::routes())
         .group("reports", [stream::route()])
         .layered(|router| router.layer(from_fn_with_state(Arc::default(), rate_limit::limit)))
         .group(

@@ -5,6 +5,7 @@ use std::ops::Range;
 use axum::extract::State;
 use clock::Timestamp;
 use distributor_api::DeliveryId;
+use distributor_api::audit::AuditAction;
 use distributor_api::rule::Listed;
 use distributor_api::submission::Acceptance;
 use distributor_api::subscription::{AcceptedReport, ReportDelivery, ReportRequest, ReportType, Subscription};
@@ -25,7 +26,7 @@ use crate::model::stored::new_id;
 use crate::model::subscription;
 use crate::operations::configure::save_subscription;
 use crate::operations::reports;
-use crate::store::{deliveries, listings, subscriptions};
+use crate::store::{catalog, deliveries, listings, subscriptions};
 
 pub(super) fn routes() -> [AppRoute; 4] {
     [
@@ -63,7 +64,9 @@ async fn subscribe(
     subscription::check(&spec, now)?;
     // The creator has a column of its own, and only lists show it.
     let (requested, stored, channels) = (spec.creator.take(), spec.clone(), app.channels.clone());
-    let saved = app.write_subscribers(move |cx| save_subscription(cx, &caller, &stored, requested, &channels));
+    let saved = app.write_subscribers(move |cx| {
+        save_subscription(cx, &caller, &stored, requested, AuditAction::Subscribe, &channels)
+    });
     let (creator, is_new) = saved.await?;
     warnings::of_subscription(&spec, creator, now, &warnings);
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(spec)))
@@ -76,7 +79,7 @@ async fn list(
 ) -> Result<Json<Vec<Listed<Subscription>>>> {
     let listed = app
         .storage
-        .read(move |cx| subscriptions::list(cx.tx, cx.vault, &caller, &subscriber));
+        .read(move |cx| catalog::subscriptions_of(cx.tx, cx.vault, &caller, &subscriber));
     Ok(Json(listed.await?))
 }
 

@@ -2,40 +2,75 @@
 
 use axum::extract::State;
 use distributor_api::audit::AuditAction;
-use distributor_api::rule::{Rule, RuleList};
+use distributor_api::change::RuleChange;
+use distributor_api::ownership::{ListQuery, TenantQuery};
+use distributor_api::rule::{Listed, Rule, RuleList};
 use service::auth::Right;
-use service::http::route::{get, post, put};
-use service::http::{Created, Json, Warnings};
+use service::http::route::{delete, get, patch, post, put};
+use service::http::{Created, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
+use super::read_only::WithReadOnly;
 use super::{misspelt, warnings};
 use crate::model::caller::Caller;
+use crate::model::ownership::{Selection, readable_tenant};
+use crate::operations::change::change_rule;
 use crate::operations::configure::save_rule;
-use crate::store::rules;
+use crate::operations::delete::delete_rule;
+use crate::store::catalog;
 
-pub(super) fn routes() -> [AppRoute; 3] {
+pub(super) fn routes() -> [AppRoute; 6] {
     const PATH: &str = "/distribution/rules";
+    const NAMED: &str = "/distribution/rules/{name}";
+    let of_one = |route: AppRoute| route.example("name", "failures-first").errors(&[404]);
     [
         get(PATH, Right::ReadOwn, list).doc("listRules", "List the rules, in the order in which they run"),
         post(PATH, Right::Operate, add)
             .doc("addRule", "Add a rule")
             .errors(&[409]),
-        put(PATH, Right::Operate, change)
+        put(PATH, Right::Operate, replace)
             .doc("changeRule", "Replace the rule with this name")
             .errors(&[404]),
+        of_one(get(NAMED, Right::ReadOwn, show)).doc("getRule", "Get a rule"),
+        of_one(patch(NAMED, Right::Operate, change))
+            .doc("patchRule", "Change some fields of a rule")
+            .errors(&[409]),
+        of_one(delete(NAMED, Right::Operate, remove))
+            .doc("deleteRule", "Delete a rule")
+            .returns(200, "The rule as it was"),
     ]
 }
 
-async fn list(State(app): AppState, caller: Caller) -> Result<Json<RuleList>> {
-    let rules = app.storage.read(move |cx| Ok(rules::list(cx.tx, &caller)?)).await?;
-    Ok(Json(RuleList { rules }))
+async fn list(State(app): AppState, caller: Caller, Query(query): Query<ListQuery>) -> Result<Json<RuleList>> {
+    let selection = Selection::new(&caller, query)?;
+    let listed = app
+        .storage
+        .read(move |cx| catalog::rules(cx.tx, &caller, &selection, None));
+    Ok(Json(listed.await?))
+}
+
+async fn show(
+    State(app): AppState,
+    caller: Caller,
+    Path(name): Path<String>,
+    Query(query): Query<TenantQuery>,
+) -> Result<Json<Listed<Rule>>> {
+    let owner = readable_tenant(&caller, query.tenant)?;
+    let found = app.storage.read(move |cx| catalog::rule(cx.tx, &caller, &owner, &name));
+    Ok(Json(found.await?))
 }
 
 async fn add(app: AppState, caller: Caller, warnings: Warnings, Json(rule): Json<Rule>) -> Result<Created<Rule>> {
     save(app, caller, &warnings, rule, AuditAction::Add).await.map(Created)
 }
 
-async fn change(app: AppState, caller: Caller, warnings: Warnings, Json(rule): Json<Rule>) -> Result<Json<Rule>> {
+async fn replace(
+    app: AppState,
+    caller: Caller,
+    warnings: Warnings,
+    Json(WithReadOnly(rule)): Json<WithReadOnly<Rule>>,
+) -> Result<Json<Rule>> {
+    misspelt::reject_tenant(&warnings)?;
     save(app, caller, &warnings, rule, AuditAction::Update).await.map(Json)
 }
 
@@ -48,4 +83,37 @@ async fn save(app: AppState, caller: Caller, warnings: &Warnings, rule: Rule, ac
         .await?;
     warnings::of_rule(&rule, warnings);
     Ok(rule)
+}
+
+async fn change(
+    State(app): AppState,
+    caller: Caller,
+    Path(name): Path<String>,
+    warnings: Warnings,
+    Json(WithReadOnly(change)): Json<WithReadOnly<RuleChange>>,
+) -> Result<Json<Listed<Rule>>> {
+    misspelt::reject_tenant(&warnings)?;
+    misspelt::CONDITIONS.reject(&warnings)?;
+    misspelt::ENABLED.reject(&warnings)?;
+    let changed = app.write_subscribers(move |cx| {
+        let rule = change_rule(cx, &caller, &name, change.clone())?;
+        catalog::rule(cx.tx, &caller, &caller.tenant, &rule.name)
+    });
+    let changed = changed.await?;
+    warnings::of_rule(&changed.item, &warnings);
+    Ok(Json(changed))
+}
+
+async fn remove(
+    State(app): AppState,
+    caller: Caller,
+    Path(name): Path<String>,
+    warnings: Warnings,
+) -> Result<Json<Listed<Rule>>> {
+    misspelt::reject_tenant(&warnings)?;
+    let deleted = app.write_subscribers(move |cx| {
+        let shown = catalog::rule(cx.tx, &caller, &caller.tenant, &name)?;
+        delete_rule(cx, &caller, &name).map(|()| shown)
+    });
+    deleted.await.map(Json)
 }

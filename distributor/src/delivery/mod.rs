@@ -21,7 +21,7 @@ use self::verdict::{Verdict, classify, failed};
 use crate::channels::{Channels, Message, excerpt};
 use crate::model::webhook;
 use crate::operations::completion::refresh;
-use crate::operations::{Context, Storage};
+use crate::operations::{Context, Storage, callbacks};
 use crate::store::deliveries::{self, Exchange};
 use crate::store::destinations;
 
@@ -137,7 +137,10 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
     };
     let (configuration, secrets, renamed, creator) = match (&delivery.destination_id, &delivery.target) {
         (None, None) => return Err(Error::internal("the delivery has neither a destination nor a target")),
-        (None, Some(target)) => (cx.vault.open(target)?, Vec::new(), BTreeMap::new(), delivery.creator),
+        (None, Some(target)) => {
+            let secrets = callbacks::secrets_of(cx, id, &delivery.data_type)?;
+            (cx.vault.open(target)?, secrets, BTreeMap::new(), delivery.creator)
+        }
         (Some(id), _) => {
             let Some(destination) = destinations::find(cx.tx, id)? else {
                 return Ok(Loaded::Skipped(dead("the destination was deleted")));

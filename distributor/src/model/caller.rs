@@ -8,12 +8,18 @@ use api_common::chain::Chain;
 use distributor_api::Creator;
 use error::{Error, Result};
 
+use super::ownership::Key;
+
 /// The sender of a request.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     /// The owner of the rows that it creates and sees.
     pub(crate) tenant: TenantId,
     pub(crate) creator: Creator,
+    /// None in an open installation.
+    pub(crate) key: Option<Key>,
+    /// Everybody is one in an open installation.
+    pub(crate) is_admin: bool,
     /// What led to the request.
     pub(crate) chain: Chain,
 }

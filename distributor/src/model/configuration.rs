@@ -75,7 +75,7 @@ impl Configuration {
         Self {
             endpoint: change.endpoint.unwrap_or(self.endpoint),
             method: change.method.unwrap_or(self.method),
-            headers: change.headers.unwrap_or(self.headers),
+            headers: change.headers.map_or(self.headers, without_removed),
             events: change.events.unwrap_or(self.events),
             region: change.region.or(self.region),
             access_key: change.access_key.or(self.access_key),
@@ -84,31 +84,6 @@ impl Configuration {
             password,
             private_key,
             ..self
-        }
-    }
-
-    /// Whether `change` gives it another endpoint.
-    pub(crate) fn is_moved_by(&self, change: &ConfigurationChange) -> bool {
-        change.endpoint.as_ref().is_some_and(|new| *new != self.endpoint)
-    }
-
-    /// Rejects a new endpoint that would inherit the stored credentials. A user with more rights may have supplied them.
-    pub(crate) fn check_move(&self, change: &ConfigurationChange) -> Result<()> {
-        let had_login = self.password.is_some() || self.private_key.is_some();
-        let inherited = [
-            ("headers", !self.headers.is_empty() && change.headers.is_none()),
-            ("secret_key", self.secret_key.is_some() && change.secret_key.is_none()),
-            (
-                "password",
-                had_login && change.password.is_none() && change.private_key.is_none(),
-            ),
-        ];
-        match inherited.iter().find(|(_, is_inherited)| *is_inherited) {
-            Some((field, _)) if self.is_moved_by(change) => Err(Error::invalid(
-                format!("configuration.{field}"),
-                "missing; a new endpoint needs it again",
-            )),
-            _ => Ok(()),
         }
     }
 
@@ -148,6 +123,13 @@ impl Configuration {
         };
         self.headers.iter().filter_map(header).collect()
     }
+}
+
+fn without_removed(headers: BTreeMap<String, Option<String>>) -> BTreeMap<String, String> {
+    headers
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)))
+        .collect()
 }
 
 /// Validates the length of an address or a description.

@@ -1,16 +1,16 @@
 //! Destinations: registered receivers.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use api_common::TenantId;
 use api_common::checks::{check_name, check_texts, is_short};
 use clock::Timestamp;
 use db::Json;
 use distributor_api::destination::{
-    DestinationChange, DestinationStatus, DestinationSummary, DestinationWithSecret, HealthCheck, HealthStatus,
-    INTERVAL_SEC, NewDestination, Protocol, TIMEOUT_SEC, TransformConfig,
+    DestinationChange, DestinationDetails, DestinationStatus, DestinationSummary, DestinationWithSecret, HealthCheck,
+    HealthStatus, INTERVAL_SEC, NewDestination, Protocol, TIMEOUT_SEC, TransformConfig,
 };
+use distributor_api::secret::MASK;
 use distributor_api::{Creator, DestinationId, TEXT_MAX};
 use error::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -19,13 +19,12 @@ use super::caller::{Caller, assign_creator};
 use super::configuration::{Configuration, EndpointCheck};
 use super::event::{Event, matches};
 use super::generation::Generation;
+use super::keyring::{Keyring, NextSecret, own_or_random};
+use super::masked_url;
+use super::masking::{Unmasker, Update};
+use super::ownership::Key;
 use super::stored::{new_id, null_as_default};
-use super::vault::{Sealed, SealedText, Vault, new_webhook_secret};
-
-/// How long the old secrets still sign after a rotation.
-const OLD_SECRET_LIFETIME: Duration = Duration::from_hours(24);
-/// Most secrets that sign at the same time.
-const SECRETS_MAX: usize = 5;
+use super::vault::{Sealed, SealedText, Vault};
 
 /// A registered destination, and its row in `destinations`. What is sealed is opened only where it is needed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -57,10 +56,14 @@ pub(crate) struct Destination {
     pub(crate) creator: Creator,
     #[serde(with = "null_as_default")]
     event_generation: Generation,
+    created_by: Option<Json<Key>>,
+    /// Who supplied the secrets in its configuration and health check.
+    #[serde(with = "null_as_default")]
+    secrets_creator: Creator,
 }
 
 impl Destination {
-    /// Validates a registration, and gives it an id and a secret.
+    /// Validates a registration, and gives it an id, and a secret unless it has its own.
     pub(crate) fn new(
         NewDestination(fields): NewDestination,
         caller: &Caller,
@@ -72,20 +75,21 @@ impl Destination {
         let name = fields.name.clone().ok_or_else(|| missing("name"))?;
         let protocol = fields.protocol.ok_or_else(|| missing("protocol"))?;
         let configuration = fields.configuration.as_ref().ok_or_else(|| missing("configuration"))?;
-        let endpoint = configuration.endpoint.as_ref();
-        let endpoint = endpoint.ok_or_else(|| missing("configuration.endpoint"))?;
+        if configuration.endpoint.is_none() {
+            return Err(missing("configuration.endpoint"));
+        }
         let defaults = Self {
             id: new_id(),
             owner: caller.tenant.clone(),
             name,
             description: String::new(),
             status: DestinationStatus::Active,
-            configuration: vault.seal(&Configuration::new(protocol, endpoint))?,
+            configuration: vault.seal(&Configuration::new(protocol, ""))?,
             protocol,
             events: Json(Vec::new()),
             field_mapping: Json(BTreeMap::new()),
             tags: Json(Vec::new()),
-            secret: vault.seal_text(&new_webhook_secret()?)?,
+            secret: vault.seal_text(&own_or_random(fields.secret.clone())?)?,
             old_secret: None,
             old_secret_until: Timestamp::EPOCH,
             created_at: now,
@@ -97,21 +101,31 @@ impl Destination {
             checked_at: None,
             creator: caller.creator,
             event_generation: Generation::CURRENT,
+            created_by: caller.key.clone().map(Json),
+            secrets_creator: caller.creator,
         };
-        defaults.changed(fields, caller.creator, endpoints, vault, now)
+        defaults.changed(fields, caller, Update::Put, endpoints, vault, now)
     }
 
     /// Validates `change`, and overlays the destination with the fields that it sets.
     pub(crate) fn changed(
         self,
-        change: DestinationChange,
-        sender: Creator,
+        mut change: DestinationChange,
+        caller: &Caller,
+        update: Update,
         endpoints: &dyn EndpointCheck,
         vault: &Vault,
         now: Timestamp,
     ) -> Result<Self> {
-        let mut configuration = vault.open(&self.configuration)?;
-        let is_redirected = self.is_redirected_by(&change, &configuration, vault)?;
+        let in_configuration = |error: Error| error.map_field(|field| format!("configuration.{field}"));
+        let (sender, protocol) = (caller.creator, change.protocol.unwrap_or(self.protocol));
+        let mut unmasker = Unmasker::new(caller, self.secrets_creator);
+        let (stored, given) = (vault.open(&self.configuration)?, change.configuration.clone());
+        let configuration = unmasker.configuration(stored, protocol, given.unwrap_or_default(), update);
+        let configuration = configuration.map_err(in_configuration)?;
+        let (check, has_other_check) = self.changed_health_check(change.health_check.clone(), &mut unmasker, vault)?;
+        change.health_check = change.health_check.map(|_| check);
+        let is_redirected = unmasker.has_moved() || has_other_check || protocol != self.protocol;
         let creator = assign_creator(sender, Some(self.creator), change.creator, is_redirected)?;
         check_change(&change, creator, endpoints)?;
 
@@ -121,19 +135,17 @@ impl Destination {
         let DestinationChange {
             name,
             description,
-            protocol,
-            configuration: configuration_change,
+            protocol: _,
+            configuration: _,
             transform_config,
             health_check,
             tags,
             status,
             creator: _,
+            secret: _,
         } = change;
-        configuration.protocol = protocol.unwrap_or(configuration.protocol);
-        let configuration = configuration.changed(configuration_change.unwrap_or_default());
         if is_reconfigured {
-            let checked = configuration.check(creator, endpoints);
-            checked.map_err(|error| error.map_field(|field| format!("configuration.{field}")))?;
+            configuration.check(creator, endpoints).map_err(in_configuration)?;
         }
         let status = status.unwrap_or(self.status);
         let resumes = self.status == DestinationStatus::Deprecated && status != self.status;
@@ -156,39 +168,52 @@ impl Destination {
                 None => self.health_check,
             },
             creator,
+            secrets_creator: unmasker.supplier(),
             ..self
         })
     }
 
-    /// Whether `change` sends requests to another address.
-    fn is_redirected_by(&self, change: &DestinationChange, old: &Configuration, vault: &Vault) -> Result<bool> {
-        let has_other_check = match (&change.health_check, &self.health_check) {
-            (Some(Some(new)), Some(old)) => *new != vault.open(old)?,
-            (new, _) => matches!(new, Some(Some(_))),
+    /// The health check after a change, with its secrets, and whether it sends other requests than before.
+    fn changed_health_check(
+        &self,
+        change: Option<Option<HealthCheck>>,
+        unmasker: &mut Unmasker,
+        vault: &Vault,
+    ) -> Result<(Option<HealthCheck>, bool)> {
+        let stored = self.open_health_check(vault)?;
+        let Some(mut check) = change.unwrap_or_else(|| stored.clone().map(masked_check)) else {
+            return Ok((None, false));
         };
-        Ok(has_other_check
-            || change.configuration.as_ref().is_some_and(|new| old.is_moved_by(new))
-            || change.protocol.is_some_and(|new| new != old.protocol))
+        let old_url = stored.as_ref().map(|stored| stored.endpoint.as_str());
+        check.endpoint = unmasker.url("health_check.endpoint", &check.endpoint, old_url, Protocol::Rest)?;
+        let is_changed = stored.as_ref() != Some(&check);
+        Ok((Some(check), is_changed))
+    }
+
+    fn open_health_check(&self, vault: &Vault) -> Result<Option<HealthCheck>> {
+        self.health_check.as_ref().map(|check| vault.open(check)).transpose()
+    }
+
+    fn keyring(&self) -> Keyring {
+        Keyring {
+            secret: self.secret.clone(),
+            old_secret: self.old_secret.clone(),
+            old_secret_until: self.old_secret_until,
+        }
     }
 
     /// The secrets that sign at this time, the newest first.
     pub(crate) fn secrets(&self, vault: &Vault, now: Timestamp) -> Result<Vec<String>> {
-        let mut secrets = vec![vault.open_text(&self.secret)?];
-        if let Some(old) = self.old_secret.as_ref().filter(|_| now < self.old_secret_until) {
-            secrets.extend(vault.open_text(old)?.split_whitespace().map(str::to_owned));
-        }
-        Ok(secrets)
+        self.keyring().secrets(vault, now)
     }
 
-    /// Replaces the secret. The old ones still sign for a while.
-    pub(crate) fn rotated(self, secret: &str, vault: &Vault, now: Timestamp) -> Result<Self> {
-        // Keep several old secrets: a caller who got no response rotates again while the receiver still has the first one.
-        let mut old = self.secrets(vault, now)?;
-        old.truncate(SECRETS_MAX - 1);
+    /// Replaces the secret.
+    pub(crate) fn rotated(self, next: &NextSecret, vault: &Vault, now: Timestamp) -> Result<Self> {
+        let keyring = self.keyring().rotated(next, vault, now)?;
         Ok(Self {
-            secret: vault.seal_text(secret)?,
-            old_secret: Some(vault.seal_text(&old.join(" "))?),
-            old_secret_until: now + OLD_SECRET_LIFETIME,
+            secret: keyring.secret,
+            old_secret: keyring.old_secret,
+            old_secret_until: keyring.old_secret_until,
             updated_at: now,
             ..self
         })
@@ -220,25 +245,53 @@ impl Destination {
             secret: vault.open_text(&self.secret)?,
         })
     }
-}
 
-impl From<Destination> for DestinationSummary {
-    fn from(destination: Destination) -> Self {
-        Self {
-            health_status: destination.health_status(),
-            excluded_events: destination.excluded_events(),
-            destination_id: destination.id,
-            name: destination.name,
-            description: destination.description,
-            protocol: destination.protocol,
-            status: destination.status,
-            last_health_check: destination.checked_at,
-            last_used: destination.last_used,
-            usage_count: destination.usage_count,
-            tags: destination.tags.0,
-            creator: destination.creator,
+    /// What a list shows `reader` of it.
+    pub(crate) fn summary(self, reader: Creator, vault: &Vault) -> DestinationSummary {
+        // One damaged row must not hide the others, nor its own id, with which it can be deleted.
+        let endpoint = match vault.open(&self.configuration) {
+            Ok(configuration) => masked_url::mask(&configuration.endpoint, self.protocol),
+            Err(error) => {
+                tracing::error!(destination = self.id.as_str(), %error, "a destination's configuration cannot be read");
+                MASK.to_owned()
+            }
+        };
+        DestinationSummary {
+            health_status: self.health_status(),
+            excluded_events: self.excluded_events(),
+            destination_id: self.id,
+            name: self.name,
+            description: self.description,
+            protocol: self.protocol,
+            endpoint,
+            events: self.events.0,
+            status: self.status,
+            last_health_check: self.checked_at,
+            last_used: self.last_used,
+            usage_count: self.usage_count,
+            tags: self.tags.0,
+            creator: self.creator,
+            tenant: self.owner,
+            created_by: self.created_by.and_then(|key| key.0.shown_to(reader)),
         }
     }
+
+    /// All its settings, with masks in place of the secrets.
+    pub(crate) fn details(self, reader: Creator, vault: &Vault) -> Result<DestinationDetails> {
+        Ok(DestinationDetails {
+            configuration: vault.open(&self.configuration)?.into(),
+            transform_config: TransformConfig {
+                field_mapping: self.field_mapping.0.clone(),
+            },
+            health_check: self.open_health_check(vault)?.map(masked_check),
+            summary: self.summary(reader, vault),
+        })
+    }
+}
+
+fn masked_check(mut check: HealthCheck) -> HealthCheck {
+    check.endpoint = masked_url::mask(&check.endpoint, Protocol::Rest);
+    check
 }
 
 /// Validates the fields other than the configuration.

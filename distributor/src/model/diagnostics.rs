@@ -5,9 +5,11 @@
 
 use std::time::Duration;
 
+use api_common::TenantId;
 use clock::Timestamp;
 use db::Json;
 use distributor_api::Creator;
+use distributor_api::ownership::CreatedBy;
 use distributor_api::rule::Listed;
 use expr::Evaluated;
 use serde::Deserialize;
@@ -100,9 +102,17 @@ impl StoredWarnings {
     }
 
     /// Lists `item` with them. `defects` are the faults that show without any event.
-    pub(crate) fn list<T>(self, item: T, defects: impl IntoIterator<Item = String>) -> Listed<T> {
+    pub(crate) fn list<T>(
+        self,
+        item: T,
+        defects: impl IntoIterator<Item = String>,
+        tenant: TenantId,
+        created_by: Option<CreatedBy>,
+    ) -> Listed<T> {
         Listed {
             item,
+            tenant,
+            created_by,
             warned_at: self.warned_at,
             warnings: defects.into_iter().chain(self.into_texts()).collect(),
         }

@@ -1,15 +1,17 @@
 //! The distributor's rules, without I/O.
 //!
 //! - `destination`, `configuration`: who receives, and how; `vault`: how their secrets are stored
+//! - `masking`, `masked_url`: how responses hide those; `keyring`: what signs; `change`: partial changes of rules and subscriptions
 //! - `submission`: what programs may send; `distribution`: what is sent, and its status; `webhook`: the message
 //! - `event`, `order`, `alert`: what happens; `rule`, `filter`, `generation`: what decides about it; `allowance`, `diagnostics`:
 //!   the limits and the warnings of users' expressions
 //! - `subscription`: who gets reports; `due`, `schedule`, `period`: when; `report`, `tally`: what they say
-//! - `caller`: who sends a request; `page`: which part of a list they get; `task`: the jobs
+//! - `caller`: who sends a request; `ownership`: whose rows they read; `page`: which part of a list they get; `task`: the jobs
 
 pub(crate) mod alert;
 pub(crate) mod allowance;
 pub(crate) mod caller;
+pub(crate) mod change;
 pub(crate) mod configuration;
 pub(crate) mod destination;
 pub(crate) mod diagnostics;
@@ -18,7 +20,11 @@ pub(crate) mod due;
 pub(crate) mod event;
 pub(crate) mod filter;
 pub(crate) mod generation;
+pub(crate) mod keyring;
+pub(crate) mod masked_url;
+pub(crate) mod masking;
 pub(crate) mod order;
+pub(crate) mod ownership;
 pub(crate) mod page;
 pub(crate) mod period;
 pub(crate) mod report;

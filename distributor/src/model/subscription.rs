@@ -6,6 +6,7 @@ use api_common::checks::check_name;
 use clock::Timestamp;
 use distributor_api::Creator;
 use distributor_api::destination::Protocol;
+use distributor_api::secret::MASK;
 use distributor_api::subscription::{Channel, ReportType, Subscription, SubscriptionType};
 use error::{Error, ErrorKind, Result};
 
@@ -22,7 +23,7 @@ use super::task::SubscriptionKey;
 use super::vault::Vault;
 
 /// Replaces the path and query of a URL in responses.
-const MASK: &str = "***";
+const SHORTENED: &str = "***";
 
 /// A subscription with its state.
 #[derive(Debug, Clone)]
@@ -119,14 +120,13 @@ pub(crate) fn has_same_addresses(one: &Subscription, other: &Subscription) -> bo
     one.channels == other.channels && one.notification_settings == other.notification_settings
 }
 
-/// Masks everything after the host and port in URLs, because it may be a secret.
-pub(crate) fn mask_addresses(spec: &mut Subscription) {
-    for address in spec.delivery_preferences.notification_settings.values_mut() {
-        if address.contains("://") {
-            let server: Vec<_> = address.split(['/', '?', '#']).take(3).collect();
-            *address = format!("{}/{MASK}", server.join("/"));
-        }
+/// An address without what follows the host and port of a URL, as the list of a subscriber shows it.
+pub(crate) fn shortened(address: &str) -> String {
+    if !address.contains("://") {
+        return address.to_owned();
     }
+    let server: Vec<_> = address.split(['/', '?', '#']).take(3).collect();
+    format!("{}/{SHORTENED}", server.join("/"))
 }
 
 /// Validates the fields other than the addresses.
@@ -171,7 +171,7 @@ pub(crate) fn check_addresses(spec: &Subscription, creator: Creator, endpoints: 
     for (channel, address) in &preferences.notification_settings {
         let field = address_field(*channel);
         check_length(&field, address)?;
-        if address.ends_with(MASK) {
+        if address.ends_with(SHORTENED) || address.contains(MASK) {
             let issue = format!("{address:?} is shortened, as in answers; expected the whole address");
             return Err(Error::invalid(field, issue));
         }

@@ -6,6 +6,7 @@ use distributor_api::submission::RETRIES_DEFAULT;
 use distributor_api::{BatchId, Creator, DistributionId};
 use error::Result;
 
+use super::callbacks::{BATCH_COMPLETED, DISTRIBUTION_COMPLETED};
 use super::context::Context;
 use super::routing::Router;
 use crate::model::configuration::Configuration;
@@ -15,7 +16,7 @@ use crate::model::report::{EventRouting, ReportData, ReportDistributed, ReportMe
 use crate::model::stored::{new_id, payload_json};
 use crate::model::vault::SealedText;
 use crate::store::distributions::{self, Watchers};
-use crate::store::{batches, deliveries, listings, subscriptions};
+use crate::store::{batches, callback_secrets, deliveries, listings, subscriptions};
 
 /// Recomputes a distribution's status. Call it after every change to its deliveries.
 pub(crate) fn refresh(cx: &mut Context<'_>, id: &DistributionId) -> Result<()> {
@@ -41,7 +42,7 @@ pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result
         let distribution = distributions::get(cx.tx, &watchers.owner, Creator::Staff, id)?;
         let payload = payload_json(&distribution.details(listings::deliveries(cx.tx, id)?))?;
         let event = Event::new(
-            "distribution.completed",
+            DISTRIBUTION_COMPLETED,
             cx.now,
             &payload,
             watchers.creator,
@@ -81,12 +82,13 @@ pub(super) fn advance_batch(cx: &mut Context<'_>, id: &BatchId) -> Result<()> {
     batches::mark_ended(cx.tx, id)?;
     let Some(url) = &batch.callback_url else { return Ok(()) };
     let payload = payload_json(&listings::batch(cx.tx, &batch)?)?;
-    let event = Event::new("batch.completed", cx.now, &payload, batch.creator, &batch.chain);
+    let event = Event::new(BATCH_COMPLETED, cx.now, &payload, batch.creator, &batch.chain);
     send_callback(cx, id, url, NewDistribution::new(&batch.owner, &event, cx.now))
 }
 
 /// Stores the callback that reports the end of the distribution or batch `of`.
 fn send_callback(cx: &mut Context<'_>, of: &str, url: &SealedText, callback: NewDistribution<'_>) -> Result<()> {
+    callback_secrets::ensure(cx.tx, cx.vault, callback.owner)?;
     let configuration = Configuration::new(Protocol::Rest, &cx.vault.open_text(url)?);
     let receiver = Receiver::inline("callback", &configuration, callback.creator, cx.vault)?;
     let callback = NewDistribution {

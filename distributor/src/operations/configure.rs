@@ -1,13 +1,14 @@
 //! Stores destinations, rules and subscriptions, with their jobs and their entries in the audit log.
 
-use distributor_api::Creator;
 use distributor_api::audit::{AuditAction, AuditDetails};
 use distributor_api::rule::Rule;
 use distributor_api::subscription::Subscription;
+use distributor_api::{Creator, DestinationId};
 use error::{Error, Result};
 use jobs::{NEVER, NewTask, Priority, queue};
 
 use super::context::Context;
+use super::references::lock_named;
 use crate::model::caller::{Caller, assign_creator};
 use crate::model::configuration::EndpointCheck;
 use crate::model::destination::Destination;
@@ -26,7 +27,7 @@ pub(crate) fn save_destination(cx: &mut Context<'_>, destination: &Destination, 
         status: destination.status,
     };
     cx.audit(&destination.owner, action, Resource::Destination(destination), details)?;
-    let id = &format!("check-{}", destination.id);
+    let id = &health_check_job(&destination.id);
     if destination.health_check.is_none() {
         queue::delete(cx.tx, id)?;
         return Ok(());
@@ -43,9 +44,15 @@ pub(crate) fn save_destination(cx: &mut Context<'_>, destination: &Destination, 
     Ok(job.enqueue_again(cx.tx)?)
 }
 
+/// The id of the job that runs a destination's health check.
+pub(super) fn health_check_job(id: &DestinationId) -> String {
+    format!("check-{id}")
+}
+
 /// Adds a rule, or with [`AuditAction::Update`] replaces the one with its name.
 pub(crate) fn save_rule(cx: &mut Context<'_>, caller: &Caller, rule: &Rule, action: AuditAction) -> Result<()> {
     let name = &rule.name;
+    lock_named(cx, &caller.tenant, &rule.actions.destinations)?;
     rule::check(rule, &destinations::subscribers(cx.tx, &caller.tenant)?)?;
     let known = rules::versions(cx.tx, &caller.tenant)?;
     match (
@@ -70,14 +77,21 @@ pub(crate) fn save_rule(cx: &mut Context<'_>, caller: &Caller, rule: &Rule, acti
 }
 
 /// Inserts or replaces a subscription, and schedules its reports. Returns its creator, and whether it is new.
+///
+/// With [`AuditAction::Update`] the caller holds the locks, and addresses that stay the same are not checked again. So a
+/// subscription whose address is no longer allowed can still be paused.
 pub(crate) fn save_subscription(
     cx: &mut Context<'_>,
     caller: &Caller,
     spec: &Subscription,
     requested_creator: Option<Creator>,
+    action: AuditAction,
     endpoints: &dyn EndpointCheck,
 ) -> Result<(Creator, bool)> {
     let owner = &caller.tenant;
+    if action == AuditAction::Subscribe {
+        lock_named(cx, owner, spec.delivery_preferences.notification_settings.values())?;
+    }
     let old = subscriptions::find_by_name(cx.tx, cx.vault, owner, &spec.subscription_id)?;
     let is_redirected = old
         .as_ref()
@@ -88,10 +102,12 @@ pub(crate) fn save_subscription(
         requested_creator,
         is_redirected,
     )?;
-    subscription::check_addresses(spec, creator, endpoints)?;
-    let registered = destinations::subscribers(cx.tx, owner)?;
-    for channel in &spec.delivery_preferences.channels {
-        subscription::receiver(spec, *channel, creator, &registered, cx.vault)?;
+    if action == AuditAction::Subscribe || is_redirected || old.as_ref().is_some_and(|old| old.creator != creator) {
+        subscription::check_addresses(spec, creator, endpoints)?;
+        let registered = destinations::subscribers(cx.tx, owner)?;
+        for channel in &spec.delivery_preferences.channels {
+            subscription::receiver(spec, *channel, creator, &registered, cx.vault)?;
+        }
     }
 
     let same = old.filter(|old| old.spec.filters.events == spec.filters.events);
@@ -100,12 +116,7 @@ pub(crate) fn save_subscription(
     let details = AuditDetails::Subscription {
         subscription_id: spec.subscription_id.clone(),
     };
-    cx.audit(
-        owner,
-        AuditAction::Subscribe,
-        Resource::Subscription(&id, creator),
-        details,
-    )?;
+    cx.audit(owner, action, Resource::Subscription(&id, creator), details)?;
     match due::first(spec, cx.now)? {
         Some(at) => subscriptions::enqueue(cx.tx, &id, at, true)?,
         // Keep the job, so that a triggered report is still sent. Resume it, so that an old schedule does not delay it.

@@ -6,13 +6,18 @@
 //! - `submit`: accepts submissions and batches; `routing`: finds the receivers of an event
 //! - `completion`: what follows when a distribution ends; `control`: cancels and replays
 //! - `configure`: stores destinations, rules and subscriptions; `reports`: sends a report
-//! - `privacy`: exports and erases
+//! - `change`, `delete`: change and delete those; `references`: what names a destination
+//! - `callbacks`: the secret that signs them; `privacy`: exports and erases
 
+pub(crate) mod callbacks;
+pub(crate) mod change;
 pub(crate) mod completion;
 pub(crate) mod configure;
 mod context;
 pub(crate) mod control;
+pub(crate) mod delete;
 pub(crate) mod privacy;
+mod references;
 pub(crate) mod reports;
 pub(crate) mod routing;
 pub(crate) mod submit;

@@ -23,6 +23,8 @@ pub(crate) enum Resource<'a> {
     Destination(&'a Destination),
     Subscription(&'a SubscriptionKey, Creator),
     Rule(&'a str),
+    /// A tenant has one, so it has no id.
+    CallbackSecret,
     /// The log outlives an erasure, so it does not name the person.
     Person,
 }
@@ -64,6 +66,7 @@ pub(crate) fn record(
         Resource::Destination(destination) => (ResourceType::Destination, &*destination.id, destination.creator),
         Resource::Subscription(id, creator) => (ResourceType::Subscription, id.as_str(), creator),
         Resource::Rule(name) => (ResourceType::Rule, name, Creator::Staff),
+        Resource::CallbackSecret => (ResourceType::CallbackSecret, "", Creator::Staff),
         Resource::Person => (ResourceType::Person, "", Creator::Staff),
     };
     let row = NewEntry {

@@ -10,7 +10,7 @@ use service::auth::DEFAULT_TENANT;
 use super::Result;
 use crate::model::caller::Caller;
 
-/// Most rows of a tenant in one table. Nothing deletes these rows, and all tenants share the database.
+/// Most rows of a tenant in one table. All tenants share the database.
 const QUOTA: u64 = 100;
 
 /// The parameter of `creator IS DISTINCT FROM $n` that selects the rows which `reader` [sees](Creator::sees).
@@ -33,7 +33,7 @@ pub(super) fn check_quota(tx: &mut dyn Transaction, table: &str, caller: &Caller
     };
     let count = format!("SELECT count(*) FROM {table} WHERE owner = $1 AND (creator = $2 OR $2 IS NULL)");
     if tx.query_one::<u64>(&count, params![caller.tenant, counted])? > QUOTA {
-        let message = format!("{who} may have {QUOTA} {table}; change one that is no longer used");
+        let message = format!("{who} may have {QUOTA} {table}; delete one that is no longer used");
         return Err(Error::conflict(message));
     }
     Ok(())

@@ -56,14 +56,21 @@ pub(crate) fn lock_status(tx: &mut dyn Transaction, delivery: &DeliveryId) -> Re
     )
 }
 
-/// All destinations that the caller may see, by name.
-pub(crate) fn list(tx: &mut dyn Transaction, caller: &Caller) -> Result<Vec<Destination>> {
-    tx.query_as(
-        select!(
-            Destination,
-            "FROM destinations WHERE owner = $1 AND creator IS DISTINCT FROM $2 ORDER BY name"
-        ),
-        params![caller.tenant, hidden_from(caller.creator)],
+/// Locks the destination with this name, if there is one, until the commit.
+pub(crate) fn lock_name(tx: &mut dyn Transaction, owner: &TenantId, name: &str) -> Result<()> {
+    let query = "SELECT id FROM destinations WHERE owner = $1 AND name = $2";
+    tx.lock::<DestinationId>(query, params![owner, name]).map(drop)
+}
+
+pub(crate) fn delete(tx: &mut dyn Transaction, id: &DestinationId) -> Result<()> {
+    tx.send("DELETE FROM destinations WHERE id = $1", params![id])
+}
+
+/// The number of its deliveries that wait for an attempt. Its id is their lane.
+pub(crate) fn count_waiting(tx: &mut dyn Transaction, id: &DestinationId) -> Result<u64> {
+    tx.query_one(
+        "SELECT count(*) FROM jobs WHERE lane = $1 AND state = 'waiting'",
+        params![id],
     )
 }
 

@@ -5,6 +5,8 @@
 pub(crate) mod alerts;
 pub(crate) mod audit;
 pub(crate) mod batches;
+pub(crate) mod callback_secrets;
+pub(crate) mod catalog;
 pub(crate) mod creators;
 pub(crate) mod deliveries;
 pub(crate) mod destinations;
@@ -29,6 +31,7 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
     include_str!("../../migrations/0006_creators_chains_warnings.sql"),
     include_str!("../../migrations/0007_alerts_event_generations.sql"),
     include_str!("../../migrations/0008_tenants_data_types.sql"),
+    include_str!("../../migrations/0009_keys_callback_secrets.sql"),
 ]);
 
 /// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.

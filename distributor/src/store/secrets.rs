@@ -13,12 +13,13 @@ pub(crate) fn keep_key_check(tx: &mut dyn Transaction, candidate: &SealedText) -
     tx.query_one("SELECT sealed FROM key_check", &[])
 }
 
-/// The key check, or a sealed text of a destination, a subscription, or a delivery that has a job in another state than `ignored`.
+/// The key check, or a sealed text of a destination, a subscription, a callback secret, or a delivery that has a job in another state than `ignored`.
 pub(crate) fn any_sealed(tx: &mut dyn Transaction, ignored: Option<JobState>) -> Result<Option<SealedText>> {
     for query in [
         "SELECT sealed FROM key_check",
         "SELECT secret FROM destinations LIMIT 1",
         "SELECT body FROM report_subscriptions LIMIT 1",
+        "SELECT secret FROM callback_secrets LIMIT 1",
     ] {
         if let Some(sealed) = tx.query_opt(query, &[])? {
             return Ok(Some(sealed));

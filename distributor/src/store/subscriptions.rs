@@ -3,21 +3,18 @@
 use api_common::TenantId;
 use api_common::chain::Chain;
 use clock::Timestamp;
-use db::{Transaction, columns, params, select, sql};
-use distributor_api::rule::Listed;
+use db::{Json, Transaction, params, select};
+use distributor_api::Creator;
 use distributor_api::subscription::Subscription;
-use distributor_api::{Creator, LIMIT_MAX};
 use error::{Error, Result};
 use jobs::{NEVER, NewTask, Priority};
 use serde::Deserialize;
 
 use super::creators::{check_quota, hidden_from};
 use crate::model::caller::Caller;
-use crate::model::diagnostics::StoredWarnings;
-use crate::model::filter::Filter;
 use crate::model::generation::Generation;
 use crate::model::stored::{new_id, null_as_default, unless_default};
-use crate::model::subscription::{Listener, StoredSubscription, follows_orders, is_listening, mask_addresses};
+use crate::model::subscription::{Listener, StoredSubscription, follows_orders, is_listening};
 use crate::model::task::{SubscriptionKey, Task};
 use crate::model::vault::{Sealed, Vault};
 
@@ -82,7 +79,9 @@ pub(crate) fn save(
     let is_new = id == new_id;
     if is_new {
         check_quota(tx, "report_subscriptions", caller)?;
+        set_created_by(tx, &id, caller)?;
     }
+    set_secrets_creator(tx, &id, caller.creator)?;
     Ok((id, is_new))
 }
 
@@ -127,32 +126,67 @@ pub(crate) fn listeners(tx: &mut dyn Transaction, vault: &Vault, owner: &TenantI
     rows.into_iter().map(|row| row.open(vault).map(Listener::new)).collect()
 }
 
-/// The subscriptions of a subscriber that the caller may see, with masked addresses.
-pub(crate) fn list(
+/// All subscriptions of `owner`, by `subscription_id`.
+pub(crate) fn all(tx: &mut dyn Transaction, vault: &Vault, owner: &TenantId) -> Result<Vec<StoredSubscription>> {
+    let query = select!(
+        SubscriptionRow,
+        "FROM report_subscriptions WHERE owner = $1 ORDER BY subscription_id"
+    );
+    let rows: Vec<SubscriptionRow> = tx.query_as(query, params![owner])?;
+    rows.into_iter().map(|row| row.open(vault)).collect()
+}
+
+/// Like [`get`], and locks it until the commit.
+pub(crate) fn lock(tx: &mut dyn Transaction, vault: &Vault, caller: &Caller, name: &str) -> Result<StoredSubscription> {
+    let query = select!(
+        SubscriptionRow,
+        "FROM report_subscriptions WHERE owner = $1 AND subscription_id = $2 AND creator IS DISTINCT FROM $3"
+    );
+    let row: Option<SubscriptionRow> = tx.lock(query, params![caller.tenant, name, hidden_from(caller.creator)])?;
+    row.ok_or_else(|| Error::not_found(format!("no subscription {name:?}")))?
+        .open(vault)
+}
+
+pub(crate) fn lock_by_id(
     tx: &mut dyn Transaction,
     vault: &Vault,
-    caller: &Caller,
-    subscriber: &str,
-) -> Result<Vec<Listed<Subscription>>> {
-    let query = sql!(
-        "SELECT {}, {} FROM report_subscriptions WHERE owner = $1 AND subscriber_id = $2 AND creator IS DISTINCT FROM $3
-         ORDER BY subscription_id LIMIT $4",
-        columns::<SubscriptionRow>(),
-        columns::<StoredWarnings>()
-    );
-    let listed = |row: &db::Row| {
-        let (row, warnings): (SubscriptionRow, StoredWarnings) = (row.parse()?, row.parse()?);
-        let mut spec = vault.open(&row.body)?;
-        mask_addresses(&mut spec);
-        spec.creator = Some(row.creator);
-        let defect = Filter::new(&spec.filters).defect();
-        Ok(warnings.visible(caller.creator, row.creator).list(spec, defect))
-    };
-    let rows = tx.query(
-        query,
-        params![caller.tenant, subscriber, hidden_from(caller.creator), LIMIT_MAX],
-    )?;
-    rows.iter().map(listed).collect()
+    id: &SubscriptionKey,
+) -> Result<Option<StoredSubscription>> {
+    let query = select!(SubscriptionRow, "FROM report_subscriptions WHERE id = $1");
+    let row: Option<SubscriptionRow> = tx.lock(query, params![id])?;
+    row.map(|row| row.open(vault)).transpose()
+}
+
+/// Replaces only the body, for a change that affects no other column.
+pub(crate) fn rewrite(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    id: &SubscriptionKey,
+    spec: &Subscription,
+) -> Result<()> {
+    let update = "UPDATE report_subscriptions SET body = $2 WHERE id = $1";
+    Ok(tx.send(update, params![id, vault.seal(spec)?])?)
+}
+
+pub(crate) fn delete(tx: &mut dyn Transaction, id: &SubscriptionKey) -> Result<()> {
+    Ok(tx.send("DELETE FROM report_subscriptions WHERE id = $1", params![id])?)
+}
+
+/// Who supplied the secrets in its addresses.
+pub(crate) fn secrets_creator(tx: &mut dyn Transaction, id: &SubscriptionKey) -> Result<Creator> {
+    let query = "SELECT secrets_creator FROM report_subscriptions WHERE id = $1";
+    Ok(tx.query_one::<Option<Creator>>(query, params![id])?.unwrap_or_default())
+}
+
+pub(crate) fn set_secrets_creator(tx: &mut dyn Transaction, id: &SubscriptionKey, creator: Creator) -> Result<()> {
+    let update = "UPDATE report_subscriptions SET secrets_creator = $2 WHERE id = $1";
+    Ok(tx.send(update, params![id, unless_default(&creator)])?)
+}
+
+/// Records the key that made a new subscription.
+fn set_created_by(tx: &mut dyn Transaction, id: &SubscriptionKey, caller: &Caller) -> Result<()> {
+    let update = "UPDATE report_subscriptions SET created_by = $2 WHERE id = $1";
+    Ok(tx.send(update, params![id, caller.key.as_ref().map(Json)])?)
 }
 
 /// Records a triggering event.

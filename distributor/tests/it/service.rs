@@ -64,7 +64,12 @@ impl Distributor {
 
     /// Sends further requests with the derived key of this name, such as [`access::CUSTOMER`].
     pub(crate) fn act_as(&mut self, name: &str) {
-        let key = Secret::new(SECRET).authorization(name, "default");
+        self.act_in(name, "default");
+    }
+
+    /// Like [`Self::act_as`], in another tenant.
+    pub(crate) fn act_in(&mut self, name: &str, tenant: &str) {
+        let key = Secret::new(SECRET).authorization(name, tenant);
         let headers = [(reqwest::header::AUTHORIZATION, key)].into_iter().collect();
         let client = reqwest::Client::builder().no_proxy().default_headers(headers);
         self.client = client.build().unwrap();

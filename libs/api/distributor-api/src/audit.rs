@@ -47,6 +47,8 @@ pub enum AuditAction {
     Replay,
     Register,
     Update,
+    Rename,
+    Delete,
     RotateSecret,
     Subscribe,
     Add,
@@ -60,6 +62,8 @@ pub enum ResourceType {
     Destination,
     Subscription,
     Rule,
+    #[serde(rename = "callback_secret")]
+    CallbackSecret,
     Person,
 }
 
@@ -71,6 +75,8 @@ pub enum AuditDetails {
     Submission { data_type: String, destinations: usize },
     Destination { name: String, status: DestinationStatus },
     Subscription { subscription_id: String },
+    Rename { from: String, to: String },
+    RenamedDestination { destination: String, previous_name: String },
     Replay { replayed: u64 },
     Erasure { distributions: usize },
     Empty {},

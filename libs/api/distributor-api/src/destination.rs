@@ -6,12 +6,13 @@ use std::ops::RangeInclusive;
 use api_common::object::object_or_null;
 use api_common::{Pagination, TenantId, named_enum};
 use clock::Timestamp;
-use schemars::{JsonSchema, Schema};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-use crate::schema::{Date, Endpoint, FieldMapping, Headers, Lines, Method, Name, Url};
-use crate::values::{Creator, DestinationId, DistributionId, TEXT_MAX};
+use crate::ownership::{CreatedBy, unnamed_tenant};
+use crate::schema::{Date, Endpoint, FieldMapping, HeadersChange, Lines, Method, Name, Url, WebhookSecret};
+use crate::values::{Creator, DestinationId, DistributionId, LIMIT_MAX, TEXT_MAX};
 
 /// The range of a health check's `interval_seconds`.
 pub const INTERVAL_SEC: RangeInclusive<u32> = 10..=86_400;
@@ -64,7 +65,14 @@ pub enum HealthStatus {
 /// A destination to register.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(transform = require_basics)]
-pub struct NewDestination(#[schemars(schema_with = "DestinationChange::json_schema")] pub DestinationChange);
+pub struct NewDestination(#[schemars(schema_with = "with_secret")] pub DestinationChange);
+
+/// Adds the field that only a registration takes.
+fn with_secret(generator: &mut SchemaGenerator) -> Schema {
+    let mut destination = Value::from(DestinationChange::json_schema(generator));
+    destination["properties"]["secret"] = generator.subschema_for::<Option<WebhookSecret>>().into();
+    destination.try_into().expect("it is still an object")
+}
 
 /// Marks the fields that a registration needs. They are optional in the type, so that the server can name a missing one.
 fn require_basics(schema: &mut Schema) {
@@ -105,6 +113,10 @@ pub struct DestinationChange {
     /// A destination starts as `active`.
     pub status: Option<DestinationStatus>,
     pub creator: Option<Creator>,
+    /// The signing secret, at registration. The default is a random one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub secret: Option<String>,
 }
 
 /// Tells `null` from a missing field.
@@ -112,7 +124,8 @@ fn keep_null<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Option<HealthCh
     object_or_null(field).map(Some)
 }
 
-/// Where and how to send.
+/// Where and how to send. Responses show secrets as `********`, which in a request keeps the stored one. With `PATCH`, an empty
+/// text removes a key or password.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct ConfigurationChange {
@@ -120,22 +133,28 @@ pub struct ConfigurationChange {
     pub endpoint: Option<String>,
     #[schemars(with = "Option<Method>")]
     pub method: Option<String>,
-    #[schemars(with = "Option<Headers>")]
-    pub headers: Option<BTreeMap<String, String>>,
+    #[schemars(with = "Option<HeadersChange>")]
+    pub headers: Option<BTreeMap<String, Option<String>>>,
     /// The events that it receives; `*` stands for any text.
     #[schemars(with = "Option<Lines>", example = ["delivery_*"])]
     pub events: Option<Vec<String>>,
     /// For S3. The default is `us-east-1`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     /// For S3.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub access_key: Option<String>,
     /// For S3.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<String>,
     /// For SFTP: the server's public key, as OpenSSH writes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub host_key: Option<String>,
     /// For SFTP.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
     /// For SFTP, instead of a password, in OpenSSH's format.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub private_key: Option<String>,
 }
 
@@ -168,7 +187,7 @@ fn default_timeout_sec() -> u32 {
     10
 }
 
-/// A destination, without its address and secrets.
+/// A destination in a list.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Destination")]
 pub struct DestinationSummary {
@@ -176,6 +195,11 @@ pub struct DestinationSummary {
     pub name: String,
     pub description: String,
     pub protocol: Protocol,
+    /// With `********` in place of its secrets.
+    #[serde(default)]
+    pub endpoint: String,
+    #[serde(default)]
+    pub events: Vec<String>,
     pub status: DestinationStatus,
     pub health_status: HealthStatus,
     pub last_health_check: Option<Timestamp>,
@@ -186,9 +210,31 @@ pub struct DestinationSummary {
     // The command line may talk to a release that does not record creators.
     #[serde(default)]
     pub creator: Creator,
+    #[serde(default = "unnamed_tenant")]
+    pub tenant: TenantId,
+    /// Null in an open installation, for rows of older releases, and for a customer if the key is the staff's.
+    pub created_by: Option<CreatedBy>,
     /// Event types that match its `events` but are not sent, because they were added later. Changing `events` includes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_events: Vec<String>,
+}
+
+/// A destination with its settings. `PATCH` and `PUT` take it back as it is.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DestinationDetails {
+    #[serde(flatten)]
+    pub summary: DestinationSummary,
+    pub configuration: ConfigurationChange,
+    pub transform_config: TransformConfig,
+    pub health_check: Option<HealthCheck>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DeletedDestination {
+    pub destination_id: DestinationId,
+    pub name: String,
+    /// The messages that were waiting for it. They fail, and stay in the history.
+    pub failed_messages: u64,
 }
 
 /// The only response that contains the secret.
@@ -208,10 +254,18 @@ pub struct DestinationWithSecret {
     pub secret: String,
 }
 
-#[derive(Debug, Clone, Copy, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
 pub struct DestinationQuery {
     pub status: Option<DestinationStatus>,
     pub protocol: Option<Protocol>,
+    /// Lists those of all tenants. Only for staff of the tenant `default`.
+    pub all_tenants: Option<bool>,
+    /// The default is the key's tenant. Only staff of the tenant `default` can read another one.
+    pub tenant: Option<TenantId>,
+    #[schemars(range(min = 1, max = LIMIT_MAX), extend("default" = LIMIT_MAX))]
+    pub limit: Option<i64>,
+    #[schemars(range(min = 0))]
+    pub offset: Option<i64>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

@@ -9,11 +9,14 @@
 #![allow(missing_docs, reason = "a description that repeats a field's name helps no user")]
 
 pub mod audit;
+pub mod change;
 pub mod destination;
 pub mod distribution;
+pub mod ownership;
 pub mod privacy;
 pub mod rule;
 mod schema;
+pub mod secret;
 pub mod stream;
 pub mod submission;
 pub mod subscription;

@@ -1,11 +1,13 @@
 //! Rules for published events, and the filters that they share with subscriptions.
 
 use api_common::object::object;
+use api_common::{Pagination, TenantId};
 use clock::Timestamp;
 use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::ownership::CreatedBy;
 use crate::schema::{Lines, Name};
 use crate::values::{Priority, TEXT_MAX};
 
@@ -70,12 +72,15 @@ pub struct Actions {
     pub template: Option<Json>,
 }
 
-/// A rule or subscription in a list.
+/// A stored rule or subscription.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Listed{T}")]
 pub struct Listed<T> {
     #[serde(flatten)]
     pub item: T,
+    pub tenant: TenantId,
+    /// Null in an open installation, for rows of older releases, and for a customer if the key is the staff's.
+    pub created_by: Option<CreatedBy>,
     /// What went wrong when it was evaluated, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -86,4 +91,5 @@ pub struct Listed<T> {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct RuleList {
     pub rules: Vec<Listed<Rule>>,
+    pub pagination: Pagination,
 }

@@ -59,6 +59,21 @@ pub(crate) enum Method {
 #[schemars(inline, extend("maxProperties" = ITEMS_MAX, "propertyNames" = {"pattern": "^[A-Za-z0-9_-]+$"}))]
 pub(crate) struct Headers(BTreeMap<String, HeaderValue>);
 
+/// Your own headers. Those that describe the message, such as `Content-Type`, cannot be set. `PUT` replaces all of them; `PATCH`
+/// changes those that it names, and `null` removes one.
+#[derive(JsonSchema)]
+#[schemars(inline, extend("maxProperties" = ITEMS_MAX, "propertyNames" = {"pattern": "^[A-Za-z0-9_-]+$"}))]
+pub(crate) struct HeadersChange(BTreeMap<String, Option<HeaderValue>>);
+
+/// `whsec_` and 24 to 64 random bytes in base64.
+#[derive(JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct WebhookSecret(#[schemars(pattern(WEBHOOK_SECRET))] String);
+
+/// 8 to 21 groups of three bytes, and one or two more bytes where they fit.
+const WEBHOOK_SECRET: &str = "^whsec_(([A-Za-z0-9+/]{4}){8,21}([A-Za-z0-9+/][AQgw]==)?\
+                              |([A-Za-z0-9+/]{4}){8,20}[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)$";
+
 #[derive(JsonSchema)]
 #[schemars(inline)]
 struct HeaderValue(#[schemars(pattern(r"^[^\u0000-\u0008\u000a-\u001f\u007f]*$"))] String);

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use api_common::named_enum;
 use api_common::object::object;
+use api_common::{Pagination, named_enum};
 use clock::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::distribution::DeliveryStatus;
-use crate::rule::Filters;
+use crate::rule::{Filters, Listed};
 use crate::schema::{Address, Name};
 use crate::submission::Acceptance;
 use crate::values::{Creator, DeliveryId, DistributionId};
@@ -152,6 +152,12 @@ pub struct DeliveryPreferences {
 
 fn utc() -> String {
     "UTC".to_owned()
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct SubscriptionList {
+    pub subscriptions: Vec<Listed<Subscription>>,
+    pub pagination: Pagination,
 }
 
 /// Asks for a report now.
