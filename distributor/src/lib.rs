@@ -15,7 +15,8 @@
 //! - `store`: all SQL
 //! - `operations`: what one transaction does, such as accepting a submission; `channels`: the protocols
 //! - the background work: `worker` runs the jobs of `delivery`, `health` and `reporting`; `orders` and `alerts` turn the changes
-//!   that `follow` reads from the KV into events; `stream` numbers events for live readers; `retention` deletes old rows
+//!   that `follow` reads from the KV into events; `stream` numbers events for live readers; `retention` deletes old rows;
+//!   `lists` keeps lists and statistics fast
 //! - `api`: the HTTP routes
 //! - `run`: start-up
 
@@ -27,6 +28,7 @@ mod delivery;
 mod follow;
 mod health;
 mod key_file;
+mod lists;
 mod model;
 mod operations;
 mod orders;

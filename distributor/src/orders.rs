@@ -161,7 +161,8 @@ fn create_events(cx: &mut Context<'_>, changed: &[Changed], time: Duration) -> R
                 Creator::Customer,
                 &chain,
             );
-            router.publish(cx, &event, None)?;
+            let order_id = Some(id.as_str());
+            router.publish(cx, &Event { order_id, ..event }, None)?;
         }
         orders::advance(cx.tx, id, &Progress::at(last), order.status.is_open())?;
     }

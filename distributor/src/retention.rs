@@ -10,7 +10,7 @@ use domain::alert::KEEP_ENDED;
 
 use crate::model::order::LOOK_BACK;
 use crate::orders::Interest;
-use crate::store::retention;
+use crate::store::{lists, retention};
 use crate::stream;
 
 /// Ended distributions are kept for this long.
@@ -67,6 +67,10 @@ fn delete_batch(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> R
         distributions += 1;
     }
     retention::delete_empty_batches(tx, now - DISTRIBUTIONS)?;
+    if distributions > 0 {
+        // Frees their entries too, and keeps deletions from outrunning the lists.
+        lists::apply_changes(tx)?;
+    }
     Ok(attempts.max(orders).max(alerts).max(events).max(distributions) >= BATCH)
 }
 

@@ -25,7 +25,7 @@ use crate::orders::{Interest, OrderEvents};
 use crate::reporting::Generator;
 use crate::stream::Streams;
 use crate::worker::Worker;
-use crate::{key_file, retention, store};
+use crate::{key_file, lists, retention, store};
 
 /// Largest body: a payload, with room for the rest.
 const BODY_MAX_BYTES: usize = PAYLOAD_MAX + 64 * 1024;
@@ -96,6 +96,9 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     });
     runtime.spawn_retention(retention::Policy {
         interest: Arc::clone(&interest),
+    });
+    tasks.spawn("lists", OPTIONAL, |beat, shutdown| {
+        lists::run(db.clone(), beat, shutdown)
     });
     let streams = Streams::new(db.clone(), Arc::clone(&storage.vault), shutdown);
     let numbering = Arc::clone(&streams);

@@ -198,7 +198,9 @@ class Scenario:
         self.settle()
         self.note("stored: " + (", ".join(names) or "all tables"))
         for table, rows in sorted(self.tables().items()):
-            if table in names or not (names or table in ("workers", "secrets", "event_names")):
+            # What the tables of the lists hold depends on the timing of a background task.
+            is_hidden = table in ("workers", "secrets", "event_names") or table.startswith("list_")
+            if table in names or not (names or is_hidden):
                 texts = [shown_row(table, row) for row in rows]
                 self.transcript.add_unordered(text for text in texts if text not in self.shown_rows)
                 self.shown_rows.update(texts)

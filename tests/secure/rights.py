@@ -49,6 +49,8 @@ TABLES = {
         (r"GET /api/v1/distribution/callback-secret", "operator"),
         (r"GET /api/v1/(distribution|destinations|reporting)/.*", f"customer {STAFF}"),
         (r"POST /api/v1/distribution/(export|erase)", ""),
+        (r"GET /api/v1/messages.*", f"customer {STAFF}"),
+        (r"POST /api/v1/messages/x/resend", "customer operator"),
         (r"\w+ /api/v1/distribution/.*", "operator"),
         (r"\w+ /api/v1/(destinations|reporting)/.*", "customer operator"),
     ],

@@ -57,7 +57,7 @@ pub(super) fn routes() -> [AppRoute; 9] {
             .errors(&[404, 409]),
         post("/destinations/{id}/replay", Right::ChangeOwn, replay)
             .doc("replayDestination", "Retry the deliveries that failed in a period")
-            .errors(&[404]),
+            .errors(&[404, 409]),
         post("/destinations/{id}/test", Right::ChangeOwn, test)
             .doc("testDestination", "Send a message of the type `test`")
             .errors(&[404]),

@@ -12,14 +12,14 @@ use distributor_api::{BatchId, DistributionId};
 use error::Error;
 use service::auth::Right;
 use service::http::route::{get, post};
-use service::http::{Json, Path, Query};
+use service::http::{Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
 use crate::model::caller::Caller;
+use crate::model::lists::{Kind, Selection};
 use crate::model::page::Page;
 use crate::operations::control;
-use crate::store::listings::{self, Selection};
-use crate::store::{audit, batches, distributions};
+use crate::store::{audit, batches, distributions, listings, totals};
 
 pub(super) fn routes() -> [AppRoute; 8] {
     [
@@ -50,18 +50,20 @@ async fn list(
     Query(query): Query<DistributionQuery>,
 ) -> Result<Json<DistributionList>> {
     let page = Page::new(query.limit, query.offset)?;
+    let period = period(
+        ("from_date", query.from_date.as_deref()),
+        ("to_date", query.to_date.as_deref()),
+    )?;
+    let status = query.status.as_deref().map(parse_status).transpose()?;
     let selection = Selection {
-        period: period(
-            ("from_date", query.from_date.as_deref()),
-            ("to_date", query.to_date.as_deref()),
-        )?,
-        status: query.status.as_deref().map(parse_status).transpose()?,
-        tenant_id: query.tenant_id,
+        statuses: status.map(DistributionStatus::name).into_iter().collect(),
+        label: query.tenant_id,
         data_type: query.data_type,
+        ..Selection::new(&caller, Kind::Distribution)
     };
     let listed = app
         .storage
-        .read(move |cx| Ok(listings::list(cx.tx, &caller, &selection, page)?));
+        .read(move |cx| Ok(listings::list(cx.tx, &selection, &period, page)?));
     let (distributions, counts) = listed.await?;
     Ok(Json(DistributionList {
         pagination: Pagination::new(counts.total, page.limit, page.offset, distributions.len()),
@@ -103,7 +105,7 @@ async fn stats(State(app): AppState, caller: Caller, Query(query): Query<StatsQu
     let hours = hours.ok_or_else(|| Error::invalid("hours", format!("{asked}; expected 1 to {HOURS_MAX}")))?;
     let stats = app
         .storage
-        .read(move |cx| Ok(listings::stats(cx.tx, &caller, hours, cx.now)?));
+        .read(move |cx| Ok(totals::stats(cx.tx, &caller, hours, cx.now)?));
     Ok(Json(stats.await?))
 }
 
@@ -124,7 +126,7 @@ async fn status(
 ) -> Result<Json<DistributionDetails>> {
     let details = app.storage.read(move |cx| {
         let distribution = distributions::get(cx.tx, &caller.tenant, caller.creator, &id)?;
-        Ok(distribution.details(listings::deliveries(cx.tx, &id)?))
+        Ok(distribution.details(listings::deliveries(cx.tx, &id, cx.now)?))
     });
     Ok(Json(details.await?))
 }
@@ -143,10 +145,18 @@ async fn cancel(State(app): AppState, caller: Caller, Path(id): Path<Distributio
     Ok(Json(Cancelled { cancelled }))
 }
 
-async fn replay(State(app): AppState, caller: Caller, Path(id): Path<DistributionId>) -> Result<Json<Replayed>> {
-    let replayed = app
+async fn replay(
+    State(app): AppState,
+    caller: Caller,
+    Path(id): Path<DistributionId>,
+    warnings: Warnings,
+) -> Result<Json<Replayed>> {
+    let (replayed, obstacles) = app
         .storage
         .write(move |cx| control::replay_distribution(cx, &caller, &id))
         .await?;
+    for obstacle in obstacles {
+        warnings.add(format!("a delivery was not replayed: {obstacle}"));
+    }
     Ok(Json(Replayed { replayed }))
 }

@@ -7,6 +7,7 @@ mod app;
 mod destinations;
 mod distributions;
 mod health;
+mod messages;
 mod misspelt;
 mod patterns;
 mod privacy;
@@ -37,6 +38,7 @@ pub(crate) fn routes(metrics: Metrics, tasks: Tasks) -> Routes<Arc<App>> {
         .group("distributions", submit::routes())
         .group("distributions", distributions::routes())
         .group("distributions", secrets::callback_routes())
+        .group("messages", messages::routes())
         .group("destinations", destinations::routes())
         .group("destinations", [secrets::destination_route()])
         .group("rules", rules::routes())
@@ -88,6 +90,7 @@ mod tests {
                 With an `Idempotency-Key` it can be sent again safely.",
             tags: &[
                 ("distributions", "What is sent, and its status"),
+                ("messages", "What each receiver gets"),
                 ("destinations", "Who receives it"),
                 ("reports", "Reports, and who gets them when"),
                 ("rules", "Rules for published events"),

@@ -145,7 +145,9 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
             let Some(destination) = destinations::find(cx.tx, id)? else {
                 return Ok(Loaded::Skipped(dead("the destination was deleted")));
             };
-            if let Some(outcome) = outcome_of_status(destination.status) {
+            // A test shows whether an inactive destination can be switched on again.
+            let is_probe = delivery.is_test && destination.status == DestinationStatus::Inactive;
+            if let Some(outcome) = outcome_of_status(destination.status).filter(|_| !is_probe) {
                 return Ok(Loaded::Skipped(outcome));
             }
             let secrets = match destination.protocol {

@@ -27,7 +27,7 @@ pub(super) fn classify(result: &Result<Reply, Failure>, retries: Option<i64>) ->
         Ok(reply) => return outcome_of(reply, retries).into(),
         Err(failure) => failure,
     };
-    let error = storable(&failure.to_string());
+    let error = storable(&without_jargon(&failure.to_string()));
     match failure {
         Failure::Permanent(_) => Outcome::Dead { error }.into(),
         Failure::Rejected(_) => failed(error, retries).into(),
@@ -43,6 +43,23 @@ pub(super) fn classify(result: &Result<Reply, Failure>, retries: Option<i64>) ->
             lane: LaneHealth::Down { retry_after: None },
         },
     }
+}
+
+/// Leaves out what libraries add to an error for their own developers.
+fn without_jargon(error: &str) -> String {
+    let numbered = error.rsplit_once(" (os error ").filter(|(_, number)| {
+        number
+            .strip_suffix(')')
+            .is_some_and(|number| number.parse::<i32>().is_ok())
+    });
+    numbered
+        .map_or(error, |(text, _)| text)
+        .replace("tcp connect error: ", "")
+        .replace("dns error: ", "")
+        .replace(
+            "failed to lookup address information",
+            "the host name cannot be resolved",
+        )
 }
 
 /// A failure of one message. Without `retries` it is retried until it expires.

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::configuration::Configuration;
 use super::destination::Subscriber;
 use super::event::Event;
+use super::message::reference_of;
 use super::stored::{new_id, null_as_default, unless_default};
 use super::vault::{Sealed, SealedText, Vault};
 
@@ -51,6 +52,12 @@ pub(crate) struct NewDistribution<'a> {
     /// The subscription whose report it is.
     pub(crate) subscription_id: Option<&'a str>,
     pub(crate) data_subject: Option<&'a str>,
+    pub(crate) order_id: Option<&'a str>,
+    /// What its messages can be found by.
+    pub(crate) reference: Option<String>,
+    /// A test message also reaches an inactive destination.
+    #[serde(with = "null_as_default")]
+    pub(crate) is_test: bool,
     #[serde(with = "null_as_default")]
     pub(crate) creator: Creator,
     pub(crate) chain: Option<&'a Chain>,
@@ -84,6 +91,9 @@ impl<'a> NewDistribution<'a> {
             batch_id: None,
             subscription_id: None,
             data_subject: event.data_subject,
+            order_id: event.order_id,
+            reference: reference_of(event.payload),
+            is_test: false,
             creator: event.creator,
             chain: unless_default(event.chain),
             payload: event.payload,

@@ -22,6 +22,8 @@ pub(crate) struct Event<'a> {
     pub(crate) payload: &'a str,
     /// The person it is about, if that is known.
     pub(crate) data_subject: Option<&'a str>,
+    /// The order whose step it is.
+    pub(crate) order_id: Option<&'a str>,
     pub(crate) creator: Creator,
     /// What led to it.
     pub(crate) chain: &'a Chain,
@@ -35,6 +37,7 @@ impl<'a> Event<'a> {
             at,
             payload,
             data_subject: None,
+            order_id: None,
             creator,
             chain,
         }

@@ -7,6 +7,7 @@
 //!   the limits and the warnings of users' expressions
 //! - `subscription`: who gets reports; `due`, `schedule`, `period`: when; `report`, `tally`: what they say
 //! - `caller`: who sends a request; `ownership`: whose rows they read; `page`: which part of a list they get; `task`: the jobs
+//! - `message`, `lists`: how messages are found and counted; `waiting`: why one has not arrived
 
 pub(crate) mod alert;
 pub(crate) mod allowance;
@@ -23,6 +24,8 @@ pub(crate) mod generation;
 pub(crate) mod keyring;
 pub(crate) mod masked_url;
 pub(crate) mod masking;
+pub(crate) mod lists;
+pub(crate) mod message;
 pub(crate) mod order;
 pub(crate) mod ownership;
 pub(crate) mod page;
@@ -36,4 +39,5 @@ pub(crate) mod subscription;
 pub(crate) mod tally;
 pub(crate) mod task;
 pub(crate) mod vault;
+pub(crate) mod waiting;
 pub(crate) mod webhook;

@@ -30,4 +30,9 @@ impl Page {
             offset: offset.unsigned_abs(),
         })
     }
+
+    /// The `limit`, as a length.
+    pub(crate) fn rows(self) -> usize {
+        self.limit.try_into().unwrap_or(usize::MAX)
+    }
 }

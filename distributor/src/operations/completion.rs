@@ -40,7 +40,7 @@ pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result
     distributions::mark_notified(cx.tx, id)?;
     if let Some(url) = &watchers.callback_url {
         let distribution = distributions::get(cx.tx, &watchers.owner, Creator::Staff, id)?;
-        let payload = payload_json(&distribution.details(listings::deliveries(cx.tx, id)?))?;
+        let payload = payload_json(&distribution.details(listings::deliveries(cx.tx, id, cx.now)?))?;
         let event = Event::new(
             DISTRIBUTION_COMPLETED,
             cx.now,

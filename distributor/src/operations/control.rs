@@ -11,6 +11,7 @@ use error::{Error, Result};
 
 use super::completion::refresh;
 use super::context::Context;
+use super::messages::obstacle;
 use crate::model::caller::Caller;
 use crate::model::distribution::{Address, NewDistribution, Receiver};
 use crate::model::event::Event;
@@ -35,14 +36,30 @@ pub(crate) fn cancel(cx: &mut Context<'_>, caller: &Caller, id: &DistributionId)
     Ok(cancelled)
 }
 
-/// Retries the failed deliveries of a distribution. Returns their number.
-pub(crate) fn replay_distribution(cx: &mut Context<'_>, caller: &Caller, id: &DistributionId) -> Result<u64> {
+/// Retries the failed deliveries of a distribution. Returns their number, and why others were left out.
+pub(crate) fn replay_distribution(
+    cx: &mut Context<'_>,
+    caller: &Caller,
+    id: &DistributionId,
+) -> Result<(u64, Vec<String>)> {
     distributions::get(cx.tx, &caller.tenant, caller.creator, id)?;
-    let failed = deliveries::failed_of(cx.tx, id)?;
-    if failed.is_empty() {
-        return Err(Error::conflict("no delivery has failed"));
+    let (mut failed, mut obstacles) = (Vec::new(), Vec::new());
+    for delivery in deliveries::failed_of(cx.tx, id)? {
+        let obstacle = match &delivery.destination_id {
+            Some(destination) => obstacle(cx, caller, destination, &delivery.destination_name)?,
+            None => None,
+        };
+        match obstacle {
+            Some(obstacle) => obstacles.push(obstacle),
+            None => failed.push(delivery),
+        }
     }
-    replay(cx, &caller.tenant, &failed)
+    if failed.is_empty() {
+        return Err(Error::conflict(
+            obstacles.first().map_or("no delivery has failed", String::as_str),
+        ));
+    }
+    Ok((replay(cx, &caller.tenant, &failed)?, obstacles))
 }
 
 /// Retries a destination's deliveries that failed in a period, such as an outage of the receiver. Returns their number.
@@ -53,6 +70,9 @@ pub(crate) fn replay_destination(
     period: &Range<Timestamp>,
 ) -> Result<u64> {
     let destination = destinations::lock(cx.tx, caller, id)?;
+    if let Some(obstacle) = obstacle(cx, caller, id, &destination.name)? {
+        return Err(Error::conflict(obstacle));
+    }
     let failed = deliveries::failed_to(cx.tx, id, period)?;
     let replayed = replay(cx, &caller.tenant, &failed)?;
     // Only staff see the entries about the single distributions.
@@ -94,6 +114,7 @@ pub(crate) fn send_test(cx: &mut Context<'_>, caller: &Caller, id: &DestinationI
     let test = NewDistribution {
         priority: Priority::High,
         max_retries: Some(0),
+        is_test: true,
         ..NewDistribution::new(&caller.tenant, &event, cx.now)
     };
     let receiver = Receiver {

@@ -8,6 +8,7 @@
 //! - `configure`: stores destinations, rules and subscriptions; `reports`: sends a report
 //! - `change`, `delete`: change and delete those; `references`: what names a destination
 //! - `callbacks`: the secret that signs them; `privacy`: exports and erases
+//! - `messages`: opens and resends a message
 
 pub(crate) mod callbacks;
 pub(crate) mod change;
@@ -16,6 +17,7 @@ pub(crate) mod configure;
 mod context;
 pub(crate) mod control;
 pub(crate) mod delete;
+pub(crate) mod messages;
 pub(crate) mod privacy;
 mod references;
 pub(crate) mod reports;

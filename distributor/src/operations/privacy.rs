@@ -9,7 +9,7 @@ use expr::Json;
 use super::completion::refresh;
 use super::context::Context;
 use crate::store::audit::Resource;
-use crate::store::{distributions, privacy, warnings};
+use crate::store::{distributions, lists, privacy, warnings};
 
 /// Distributions that one transaction erases.
 pub(crate) const ERASED_MAX: usize = 1_000;
@@ -56,6 +56,8 @@ pub(crate) fn erase(cx: &mut Context<'_>, owner: &TenantId, person: &Person) -> 
     privacy::erase_stream_events(cx.tx, owner, person)?;
     // Any warning may quote one of the payloads.
     warnings::clear(cx.tx, owner)?;
+    // The lists have copies of the references.
+    lists::apply(cx.tx, mentions.iter().map(|mention| &mention.id))?;
     let distributions = mentions.len();
     cx.audit(
         owner,

@@ -4,13 +4,13 @@ use std::ops::Range;
 
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{Json, Transaction, params, select};
+use db::{Json, Transaction, columns, params};
 use distributor_api::audit::{AuditAction, AuditDetails, AuditEntry, ResourceType};
-use distributor_api::{Creator, DistributionId};
+use distributor_api::{Creator, DestinationId, DistributionId};
 use serde::{Deserialize, Serialize};
 
 use super::Result;
-use super::creators::hidden_from;
+use super::lookup::prefer_indexes;
 use crate::model::destination::Destination;
 use crate::model::page::Page;
 use crate::model::stored::{new_id, null_as_default};
@@ -21,6 +21,8 @@ use crate::model::task::SubscriptionKey;
 pub(crate) enum Resource<'a> {
     Distribution(&'a DistributionId),
     Destination(&'a Destination),
+    /// A destination of this creator.
+    DestinationOf(&'a DestinationId, Creator),
     Subscription(&'a SubscriptionKey, Creator),
     Rule(&'a str),
     /// A tenant has one, so it has no id.
@@ -64,6 +66,7 @@ pub(crate) fn record(
     let (resource_type, resource_id, creator) = match resource {
         Resource::Distribution(id) => (ResourceType::Distribution, id.as_str(), Creator::Staff),
         Resource::Destination(destination) => (ResourceType::Destination, &*destination.id, destination.creator),
+        Resource::DestinationOf(id, creator) => (ResourceType::Destination, id.as_str(), creator),
         Resource::Subscription(id, creator) => (ResourceType::Subscription, id.as_str(), creator),
         Resource::Rule(name) => (ResourceType::Rule, name, Creator::Staff),
         Resource::CallbackSecret => (ResourceType::CallbackSecret, "", Creator::Staff),
@@ -90,20 +93,23 @@ pub(crate) fn list(
     period: &Range<Timestamp>,
     page: Page,
 ) -> Result<Vec<AuditEntry>> {
+    // Each condition has its own index, which applies only to a literal.
+    let visible = if reader.is_customer() {
+        "AND creator IS DISTINCT FROM 'staff'"
+    } else {
+        ""
+    };
+    let query = format!(
+        "SELECT {} FROM audit_log WHERE id IN (
+             SELECT id FROM audit_log WHERE owner = $1 AND created_at >= $2 AND created_at < $3 {visible}
+             ORDER BY created_at DESC, id DESC LIMIT $4 OFFSET $5)
+         ORDER BY created_at DESC, id DESC",
+        columns::<AuditRow>()
+    );
+    prefer_indexes(tx)?;
     let rows = tx.query_as(
-        select!(
-            AuditRow,
-            "FROM audit_log WHERE owner = $1 AND created_at >= $2 AND created_at < $3 AND creator IS DISTINCT FROM $4
-             ORDER BY created_at DESC, id DESC LIMIT $5 OFFSET $6"
-        ),
-        params![
-            owner,
-            period.start,
-            period.end,
-            hidden_from(reader),
-            page.limit,
-            page.offset
-        ],
+        &query,
+        params![owner, period.start, period.end, page.limit, page.offset],
     )?;
     let entry = |row: AuditRow| AuditEntry {
         at: row.created_at,

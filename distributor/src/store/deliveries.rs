@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use api_common::TenantId;
 use api_common::chain::Chain;
 use clock::Timestamp;
 use db::{Transaction, params, select};
@@ -37,8 +38,7 @@ struct NewDelivery<'a> {
 pub(super) fn insert(tx: &mut dyn Transaction, of: &NewDistribution<'_>, to: &Receiver, now: Timestamp) -> Result<()> {
     let (target, lane) = match &to.address {
         Address::Registered(id) => (None, id.as_str()),
-        // An outage pauses its lane, and must not hold up other tenants who use the same address.
-        Address::Inline { target, lane } => (Some(target), &*format!("{} {lane}", of.owner)),
+        Address::Inline { target, lane } => (Some(target), &*inline_lane(of.owner, lane)),
     };
     let delivery = NewDelivery {
         id: &new_id(),
@@ -55,16 +55,25 @@ pub(super) fn insert(tx: &mut dyn Transaction, of: &NewDistribution<'_>, to: &Re
         id: delivery.id,
         task: &Task::Deliver,
         lane,
-        priority: match of.priority {
-            Priority::Low => jobs::Priority::Low,
-            Priority::Normal => jobs::Priority::Normal,
-            Priority::High => jobs::Priority::High,
-            Priority::Critical => jobs::Priority::Critical,
-        },
+        priority: job_priority(of.priority),
         due_at: if of.is_held { ON_HOLD } else { now },
         expires_at: if of.is_held { ON_HOLD } else { of.expires_at },
     };
     job.enqueue(tx)
+}
+
+/// The lane of a receiver that is not registered. An outage pauses it, and must not hold up other tenants who use the same address.
+pub(crate) fn inline_lane(owner: &TenantId, address: &str) -> String {
+    format!("{owner} {address}")
+}
+
+fn job_priority(priority: Priority) -> jobs::Priority {
+    match priority {
+        Priority::Low => jobs::Priority::Low,
+        Priority::Normal => jobs::Priority::Normal,
+        Priority::High => jobs::Priority::High,
+        Priority::Critical => jobs::Priority::Critical,
+    }
 }
 
 /// What an attempt needs of a delivery and its distribution.
@@ -74,6 +83,8 @@ pub(crate) struct Outgoing {
     pub(crate) target: Option<Sealed<Configuration>>,
     #[serde(with = "null_as_default")]
     pub(crate) creator: Creator,
+    #[serde(with = "null_as_default")]
+    pub(crate) is_test: bool,
     pub(crate) data_type: String,
     pub(crate) created_at: Timestamp,
     pub(crate) max_retries: Option<i64>,
@@ -84,7 +95,7 @@ pub(crate) struct Outgoing {
 
 pub(crate) fn outgoing(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Outgoing>> {
     tx.query_opt(
-        "SELECT destination_id, target, d.creator, data_type, created_at, max_retries, chain, payload
+        "SELECT destination_id, target, d.creator, is_test, data_type, created_at, max_retries, chain, payload
          FROM distribution_deliveries AS d
          JOIN distribution_jobs AS j ON j.id = d.distribution_id
          JOIN distribution_payloads AS p ON p.distribution_id = j.id
@@ -109,7 +120,7 @@ pub(crate) struct Parents {
     pub(crate) destination_id: Option<DestinationId>,
 }
 
-/// Stores the result of a run. `attempt` is its number and its exchange, if something was sent.
+/// Stores the result of a run. `attempt` is the number of the run and its exchange, if something was sent.
 pub(crate) fn record(
     tx: &mut dyn Transaction,
     id: &DeliveryId,
@@ -121,7 +132,9 @@ pub(crate) fn record(
     let sent = attempt.map(|(_, sent)| sent);
     let (started_at, time_ms) = (sent.map(|sent| sent.started_at), sent.map(|sent| sent.response_time_ms));
     let response_status = sent.and_then(|sent| sent.response_status);
-    if let Some((number, sent)) = attempt {
+    if let Some((run, sent)) = attempt {
+        // Some runs send nothing, so only the first has the number of its attempt.
+        let number = if run == 1 { 1 } else { last_attempt(tx, id)? + 1 };
         tx.send(
             "INSERT INTO distribution_attempts (delivery_id, attempt_number, status, started_at, response_time_ms,
                  response_status_code, response_body, error_message)
@@ -141,10 +154,20 @@ pub(crate) fn record(
     let completed_at = status.has_ended().then_some(now);
     tx.query_opt(
         "UPDATE distribution_deliveries SET status = $2, attempts = attempts + $3, started_at = coalesce(started_at, $4),
-             completed_at = $5, response_time_ms = coalesce($6, response_time_ms), response_status = coalesce($7, response_status),
-             error_message = $8
+             completed_at = $5, response_time_ms = coalesce($6, response_time_ms),
+             response_status = CASE WHEN $6 IS NULL THEN response_status ELSE $7 END, error_message = $8
          WHERE id = $1 RETURNING distribution_id, destination_id",
         params![id, status, sent.is_some(), started_at, completed_at, time_ms, response_status, error],
+    )
+}
+
+/// The number of a delivery's last attempt, whose row may have been deleted. Earlier releases skipped numbers.
+fn last_attempt(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<i64> {
+    tx.query_one(
+        "SELECT coalesce(max(number), 0) FROM (
+             SELECT max(attempt_number) AS number FROM distribution_attempts WHERE delivery_id = $1
+             UNION ALL SELECT attempts FROM distribution_deliveries WHERE id = $1) AS numbers",
+        params![id],
     )
 }
 
@@ -196,6 +219,8 @@ pub(crate) fn release(tx: &mut dyn Transaction, of: &DistributionId, now: Timest
 pub(crate) struct FailedDelivery {
     pub(crate) id: DeliveryId,
     pub(crate) distribution_id: DistributionId,
+    pub(crate) destination_id: Option<DestinationId>,
+    pub(crate) destination_name: String,
 }
 
 pub(crate) fn failed_of(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<FailedDelivery>> {
@@ -228,4 +253,27 @@ pub(crate) fn replay(tx: &mut dyn Transaction, id: &DeliveryId, now: Timestamp) 
     let update = "UPDATE distribution_deliveries SET status = $2, completed_at = NULL WHERE id = $1";
     Ok(queue::replay(tx, id, now, now + TIMEOUT_DEFAULT)?
         && tx.execute(update, params![id, DeliveryStatus::Retry])? > 0)
+}
+
+/// Queues a delivery that has ended in any way. False if another request was faster.
+pub(crate) fn resend(
+    tx: &mut dyn Transaction,
+    id: &DeliveryId,
+    lane: &str,
+    priority: Priority,
+    now: Timestamp,
+) -> Result<bool> {
+    let job = NewTask {
+        id,
+        task: &Task::Deliver,
+        lane,
+        priority: job_priority(priority),
+        due_at: now,
+        expires_at: now + TIMEOUT_DEFAULT,
+    };
+    // Only a failed delivery still has a job. The others get one back, which is past its first run.
+    if job.enqueue_new(tx)? {
+        tx.send("UPDATE jobs SET state = 'dead', run = 1 WHERE id = $1", params![id])?;
+    }
+    replay(tx, id, now)
 }

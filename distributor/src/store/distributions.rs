@@ -10,7 +10,7 @@ use error::Error;
 use serde::Deserialize;
 
 use super::creators::hidden_from;
-use super::{Result, deliveries};
+use super::{Result, deliveries, lists};
 use crate::model::distribution::{Distribution, NewDistribution, Receiver};
 use crate::model::stored::null_as_default;
 use crate::model::vault::{SealedText, StoredPayload, Vault};
@@ -27,6 +27,7 @@ pub(crate) fn insert(
         (distribution.status, distribution.completed_at) = (DistributionStatus::Completed, Some(now));
     }
     tx.insert("distribution_jobs", &distribution)?;
+    lists::note_change(tx, &distribution.id)?;
     let payload = "INSERT INTO distribution_payloads (distribution_id, payload) VALUES ($1, $2)";
     tx.send(
         payload,
@@ -101,6 +102,7 @@ pub(crate) fn set_status(
     status: DistributionStatus,
     now: Timestamp,
 ) -> Result<Option<Watchers>> {
+    lists::note_change(tx, id)?;
     tx.query_opt(
         sql!(
             "UPDATE distribution_jobs SET status = $2, completed_at = $3 WHERE id = $1 RETURNING {}",

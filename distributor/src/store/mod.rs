@@ -12,6 +12,9 @@ pub(crate) mod deliveries;
 pub(crate) mod destinations;
 pub(crate) mod distributions;
 pub(crate) mod listings;
+pub(crate) mod lists;
+mod lookup;
+pub(crate) mod messages;
 pub(crate) mod orders;
 pub(crate) mod privacy;
 pub(crate) mod retention;
@@ -19,6 +22,8 @@ pub(crate) mod rules;
 pub(crate) mod secrets;
 pub(crate) mod streams;
 pub(crate) mod subscriptions;
+pub(crate) mod totals;
+mod waiting;
 pub(crate) mod warnings;
 
 /// A released migration never changes.
@@ -32,9 +37,10 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
     include_str!("../../migrations/0007_alerts_event_generations.sql"),
     include_str!("../../migrations/0008_tenants_data_types.sql"),
     include_str!("../../migrations/0009_keys_callback_secrets.sql"),
+    include_str!("../../migrations/0010_messages_lists.sql"),
 ]);
 
 /// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.
-pub(crate) const SELF_FILLED_TABLES: &[&str] = &["alerts_followed", "key_check", "stream_head", "streams"];
+pub(crate) const SELF_FILLED_TABLES: &[&str] = &["alerts_followed", "key_check", "list_lock", "stream_head", "streams"];
 
 type Result<T> = std::result::Result<T, db::DbError>;

@@ -38,7 +38,7 @@ pub(crate) fn mentions(
     )
 }
 
-/// Deletes a distribution's payload, person and responses, and cancels what has not arrived.
+/// Deletes a distribution's payload, person, reference and responses, and cancels what has not arrived.
 pub(crate) fn erase_distribution(tx: &mut dyn Transaction, id: &DistributionId, now: Timestamp) -> Result<()> {
     for delivery in deliveries::ids(tx, id)? {
         // Deleting the job also keeps an attempt in flight from recording its response.
@@ -54,7 +54,7 @@ pub(crate) fn erase_distribution(tx: &mut dyn Transaction, id: &DistributionId, 
         "DELETE FROM distribution_payloads WHERE distribution_id = $1",
         "UPDATE distribution_attempts SET response_body = NULL, error_message = NULL
              WHERE delivery_id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)",
-        "UPDATE distribution_jobs SET data_subject = NULL WHERE id = $1",
+        "UPDATE distribution_jobs SET data_subject = NULL, reference = NULL WHERE id = $1",
     ] {
         tx.send(statement, params![id])?;
     }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use api_common::TenantId;
 use clock::Timestamp;
 use db::{Transaction, params, select, sql};
 use distributor_api::DistributionId;
 use serde::Deserialize;
 
-use super::Result;
+use super::{Result, lists};
 
 pub(crate) fn delete_attempts(tx: &mut dyn Transaction, before: Timestamp, limit: u64) -> Result<u64> {
     tx.execute(
@@ -51,7 +52,18 @@ pub(crate) fn delete_stream_events(tx: &mut dyn Transaction, before: Timestamp, 
 }
 
 pub(crate) fn delete_audit_entries(tx: &mut dyn Transaction, before: Timestamp) -> Result<()> {
-    tx.send("DELETE FROM audit_log WHERE created_at < $1", params![before])
+    // The index begins with the owner, so this jumps from one owner to the next.
+    let owners: Vec<TenantId> = tx.query_as(
+        "WITH RECURSIVE owners (name) AS (
+             SELECT min(owner) FROM audit_log
+             UNION ALL SELECT (SELECT min(owner) FROM audit_log WHERE owner > name) FROM owners WHERE name IS NOT NULL)
+         SELECT name FROM owners WHERE (SELECT min(created_at) FROM audit_log WHERE owner = name) < $1",
+        params![before],
+    )?;
+    let delete = "DELETE FROM audit_log WHERE owner = $1 AND created_at < $2";
+    owners
+        .iter()
+        .try_for_each(|owner| tx.send(delete, params![owner, before]))
 }
 
 #[derive(Debug, Deserialize)]
@@ -82,7 +94,7 @@ pub(crate) fn delete_distribution(tx: &mut dyn Transaction, id: &DistributionId)
     ] {
         tx.send(statement, params![id])?;
     }
-    Ok(())
+    lists::note_change(tx, id)
 }
 
 pub(crate) fn delete_empty_batches(tx: &mut dyn Transaction, before: Timestamp) -> Result<()> {

@@ -278,6 +278,9 @@ async fn rows_without_a_creator_stay_as_they_were_until_they_are_assigned() {
             .distributor
             .execute(&format!("UPDATE {table} SET creator = NULL"));
     }
+    closed
+        .distributor
+        .execute("INSERT INTO list_changes SELECT id FROM distribution_jobs");
 
     assert_eq!(closed.publish("after").await["destinations_count"], 3);
     for (path, name) in [

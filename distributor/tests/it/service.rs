@@ -92,6 +92,22 @@ impl Distributor {
         }
     }
 
+    /// The number of rows in a table.
+    pub(crate) fn count(&self, table: &str) -> usize {
+        if let Some(url) = &self.postgres {
+            let query = format!("SELECT count(*) FROM distributor.{table}");
+            return Server::shared()
+                .unwrap()
+                .administer(url, &query)
+                .trim()
+                .parse()
+                .unwrap();
+        }
+        let database = rusqlite::Connection::open(self.dir.path().join("distributor.db")).unwrap();
+        let count = database.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get::<_, i64>(0));
+        count.unwrap().try_into().unwrap()
+    }
+
     /// Kills it, changes its database, and starts it again.
     pub(crate) async fn restart_after(&mut self, sql: &str) {
         self.kill().await;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::destination::DestinationStatus;
 use crate::schema::Date;
-use crate::values::{LIMIT_DEFAULT, LIMIT_MAX};
+use crate::values::{DeliveryId, LIMIT_DEFAULT, LIMIT_MAX};
 
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 pub struct AuditQuery {
@@ -78,6 +78,7 @@ pub enum AuditDetails {
     Rename { from: String, to: String },
     RenamedDestination { destination: String, previous_name: String },
     Replay { replayed: u64 },
+    Resend { webhook_id: DeliveryId },
     Erasure { distributions: usize },
     Empty {},
 }

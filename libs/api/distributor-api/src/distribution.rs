@@ -5,6 +5,7 @@ use clock::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::message::Waiting;
 use crate::schema::Date;
 use crate::values::{BatchId, DeliveryId, DistributionId, LIMIT_DEFAULT, LIMIT_MAX, Priority};
 
@@ -78,6 +79,10 @@ pub struct Delivery {
     pub response_time_ms: Option<u64>,
     pub response_status: Option<u16>,
     pub error_message: Option<String>,
+    pub webhook_id: DeliveryId,
+    /// Missing once it has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<Waiting>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

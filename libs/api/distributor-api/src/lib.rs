@@ -13,6 +13,7 @@ pub mod change;
 pub mod destination;
 pub mod distribution;
 pub mod ownership;
+pub mod message;
 pub mod privacy;
 pub mod rule;
 mod schema;

@@ -1,0 +1,78 @@
+//! Opens a message, and sends it again.
+
+use distributor_api::audit::{AuditAction, AuditDetails};
+use distributor_api::destination::DestinationStatus;
+use distributor_api::message::{Message, MessageDetails};
+use distributor_api::{DeliveryId, DestinationId};
+use error::{Error, Result};
+use serde_json::value::RawValue;
+
+use super::completion::refresh;
+use super::context::Context;
+use crate::model::caller::Caller;
+use crate::store::audit::Resource;
+use crate::store::{deliveries, destinations, distributions, messages};
+
+pub(crate) fn open(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> Result<MessageDetails> {
+    let message = messages::get(cx.tx, caller, id, cx.now)?;
+    let content = distributions::content(cx.tx, &message.distribution_id)?;
+    let payload = content.map(|content| RawValue::from_string(content.payload));
+    Ok(MessageDetails {
+        message,
+        payload: payload.transpose().map_err(Error::internal)?,
+        attempt_log: messages::attempts(cx.tx, id)?,
+    })
+}
+
+/// Queues a message that has ended, under its old id. Returns its new state.
+pub(crate) fn resend(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> Result<Message> {
+    let message = messages::get(cx.tx, caller, id, cx.now)?;
+    if let Some(waiting) = &message.waiting {
+        return Err(Error::conflict(format!(
+            "the message has not ended: {}",
+            waiting.detail
+        )));
+    }
+    let route = messages::route(cx.tx, id)?;
+    let route = route.ok_or_else(|| Error::conflict("the message's payload was erased, so it cannot be sent again"))?;
+    let lane = match (&route.destination_id, &route.target) {
+        (Some(destination), _) => match obstacle(cx, caller, destination, &message.destination)? {
+            Some(obstacle) => return Err(Error::conflict(obstacle)),
+            None => destination.to_string(),
+        },
+        (None, Some(target)) => deliveries::inline_lane(&caller.tenant, &cx.vault.open(target)?.lane()),
+        (None, None) => return Err(Error::internal("the delivery has neither a destination nor a target")),
+    };
+    if !deliveries::resend(cx.tx, id, &lane, route.priority, cx.now)? {
+        return Err(Error::conflict("the message is being sent again already"));
+    }
+    let details = AuditDetails::Resend { webhook_id: id.clone() };
+    // A customer finds its own action in the log.
+    let resource = match &route.destination_id {
+        Some(destination) if caller.creator.is_customer() => Resource::DestinationOf(destination, caller.creator),
+        _ => Resource::Distribution(&message.distribution_id),
+    };
+    cx.audit(&caller.tenant, AuditAction::Replay, resource, details)?;
+    refresh(cx, &message.distribution_id)?;
+    messages::get(cx.tx, caller, id, cx.now)
+}
+
+/// Why a message to this destination would fail at once if it were sent again, and what to do about it.
+pub(super) fn obstacle(
+    cx: &mut Context<'_>,
+    caller: &Caller,
+    id: &DestinationId,
+    name: &str,
+) -> Result<Option<String>> {
+    let destination = destinations::find(cx.tx, id)?.filter(|found| caller.creator.sees(found.creator));
+    Ok(match destination {
+        None => Some(format!(
+            "the destination {name:?} was deleted; register it again, and submit the payload to it as a new message"
+        )),
+        Some(found) if found.status == DestinationStatus::Inactive => Some(format!(
+            "the destination {:?} is inactive; set its status to active, then send again",
+            found.name
+        )),
+        Some(_) => None,
+    })
+}

@@ -1,0 +1,28 @@
+//! What the queue knows about messages that have not ended.
+
+use std::collections::HashMap;
+
+use db::{Transaction, sql};
+use distributor_api::DeliveryId;
+
+use super::Result;
+use super::lookup::{by_ids, id_list};
+use crate::model::waiting::Circumstances;
+
+/// The circumstances of those of the messages that have a job.
+pub(super) fn circumstances(tx: &mut dyn Transaction, ids: &[&str]) -> Result<HashMap<DeliveryId, Circumstances>> {
+    // A receiver that is not registered has no row for its error, so that is taken from a job that waits for a retry.
+    // Naming all priorities lets the index find one.
+    let query = sql!(
+        "SELECT q.id, q.state, q.due_at, q.error, t.status AS destination_status, nullif(l.paused_until, 0) AS paused_until,
+             CASE WHEN l.paused_until > 0 THEN coalesce(q.error, (
+                 SELECT other.error FROM jobs AS other
+                 WHERE other.state = 'waiting' AND other.lane = q.lane AND other.priority IN (0, 1, 2, 3) AND other.is_retry = 1
+                 LIMIT 1)) END AS lane_error
+         FROM jobs AS q LEFT JOIN lanes AS l ON l.lane = q.lane LEFT JOIN destinations AS t ON t.id = q.lane
+         WHERE q.id IN ({})",
+        id_list()
+    );
+    let parse = |row: &db::Row| row.parse().map(|found: Circumstances| (found.id.clone(), found));
+    by_ids(tx, query, ids)?.iter().map(parse).collect()
+}
