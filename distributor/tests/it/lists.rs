@@ -98,7 +98,7 @@ async fn compare(distributor: &Distributor, stored: &[Stored], now: i64) {
             .map(|each| each.number)
             .collect()
     };
-    // Both ends lie within a minute that has other messages.
+    // Both ends split a minute that has messages.
     let [from, to] = [stored.len() - 50, 30].map(|index| stored[index].created_at / 1_000 * 1_000);
     let [from_date, to_date] = [from, to].map(Timestamp::from_millis);
     let period = format!("from_date={from_date}&to_date={to_date}");
