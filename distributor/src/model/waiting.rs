@@ -21,6 +21,9 @@ pub(crate) struct Circumstances {
     paused_until: Option<Timestamp>,
     /// Why the lane is paused.
     lane_error: Option<String>,
+    /// When its tenant was suspended.
+    suspended_at: Option<Timestamp>,
+    suspension_reason: Option<String>,
 }
 
 impl Circumstances {
@@ -46,6 +49,10 @@ impl Circumstances {
         }
         Some(if self.state == JobState::Running {
             because(WaitingReason::Sending, "it is being sent", None)
+        } else if self.suspended_at.is_some() {
+            let reason = self.suspension_reason.as_deref().unwrap_or("no reason was given");
+            let detail = format!("the tenant is suspended: {reason}");
+            because(WaitingReason::TenantSuspended, &detail, None)
         } else if self.destination_status == Some(DestinationStatus::Maintenance) {
             let detail = "the destination is in maintenance; set its status to active to send it";
             because(WaitingReason::Maintenance, detail, None)

@@ -16,11 +16,12 @@ use crate::store::{deliveries, destinations, distributions, messages};
 pub(crate) fn open(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> Result<MessageDetails> {
     let message = messages::get(cx.tx, caller, id, cx.now)?;
     let content = distributions::content(cx.tx, &message.distribution_id)?;
-    let payload = content.map(|content| RawValue::from_string(content.payload));
+    let payload = content.map(|content| cx.vault.open_payload(content.payload));
+    let payload = payload.transpose()?.map(RawValue::from_string);
     Ok(MessageDetails {
         message,
         payload: payload.transpose().map_err(Error::internal)?,
-        attempt_log: messages::attempts(cx.tx, id)?,
+        attempt_log: messages::attempts(cx.tx, cx.vault, id)?,
     })
 }
 

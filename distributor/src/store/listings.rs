@@ -8,6 +8,7 @@ use db::{Transaction, params, sql};
 use distributor_api::distribution::{Attempt, BatchDetails, Counts, Delivery, DistributionSummary};
 use distributor_api::subscription::ReportDelivery;
 use distributor_api::{DeliveryId, DistributionId, LIMIT_MAX};
+use serde::Deserialize;
 
 use super::batches::BatchRow;
 use super::creators::hidden_from;

@@ -18,7 +18,7 @@ use crate::model::caller::Caller;
 use crate::model::configuration::Configuration;
 use crate::model::lists::{Position, Selection};
 use crate::model::message::cursor;
-use crate::model::vault::Sealed;
+use crate::model::vault::{Sealed, StoredPayload, Vault};
 
 /// The `limit` newest messages of a selection between two positions.
 pub(crate) fn list(
@@ -79,15 +79,25 @@ fn load(tx: &mut dyn Transaction, ids: &[&str], now: Timestamp) -> Result<Vec<Me
 }
 
 /// The last attempts of a message, oldest first.
-pub(crate) fn attempts(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Vec<MessageAttempt>> {
-    let mut attempts = tx.query_as(
+pub(crate) fn attempts(tx: &mut dyn Transaction, vault: &Vault, id: &DeliveryId) -> Result<Vec<MessageAttempt>> {
+    #[derive(Deserialize)]
+    struct Response {
+        response_body: Option<StoredPayload>,
+    }
+    let rows = tx.query(
         "SELECT attempt_number, status, started_at, response_time_ms, response_status_code AS response_status, response_body,
              error_message AS error
          FROM distribution_attempts WHERE delivery_id = $1 ORDER BY attempt_number DESC LIMIT $2",
         params![id, LIMIT_MAX],
     )?;
-    attempts.reverse();
-    Ok(attempts)
+    let attempt = |row: &db::Row| {
+        let body = row.parse::<Response>()?.response_body;
+        Ok(MessageAttempt {
+            response_body: body.map(|body| vault.open_payload(body)).transpose()?,
+            ..row.parse()?
+        })
+    };
+    rows.iter().rev().map(attempt).collect()
 }
 
 /// What is needed to queue a message again.

@@ -18,8 +18,11 @@ pub(super) fn circumstances(tx: &mut dyn Transaction, ids: &[&str]) -> Result<Ha
              CASE WHEN l.paused_until > 0 THEN coalesce(q.error, (
                  SELECT other.error FROM jobs AS other
                  WHERE other.state = 'waiting' AND other.lane = q.lane AND other.priority IN (0, 1, 2, 3) AND other.is_retry = 1
-                 LIMIT 1)) END AS lane_error
-         FROM jobs AS q LEFT JOIN lanes AS l ON l.lane = q.lane LEFT JOIN destinations AS t ON t.id = q.lane
+                 LIMIT 1)) END AS lane_error,
+             s.suspended_at, s.suspension_reason
+         FROM jobs AS q JOIN distribution_deliveries AS d ON d.id = q.id JOIN distribution_jobs AS j ON j.id = d.distribution_id
+         LEFT JOIN tenant_settings AS s ON s.tenant = j.owner
+         LEFT JOIN lanes AS l ON l.lane = q.lane LEFT JOIN destinations AS t ON t.id = q.lane
          WHERE q.id IN ({})",
         id_list()
     );
