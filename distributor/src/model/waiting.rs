@@ -1,10 +1,10 @@
 //! Why a message has not arrived yet.
 
 use clock::Timestamp;
-use distributor_api::DeliveryId;
 use distributor_api::destination::DestinationStatus;
 use distributor_api::distribution::DeliveryStatus;
 use distributor_api::message::{Waiting, WaitingReason};
+use distributor_api::{BatchId, DeliveryId};
 use jobs::{JobState, ON_HOLD};
 use serde::Deserialize;
 
@@ -24,6 +24,9 @@ pub(crate) struct Circumstances {
     /// When its tenant was suspended.
     suspended_at: Option<Timestamp>,
     suspension_reason: Option<String>,
+    batch_id: Option<BatchId>,
+    /// When the rate limit lets the next message start. None without a limit.
+    next_slot_at: Option<Timestamp>,
 }
 
 impl Circumstances {
@@ -56,6 +59,9 @@ impl Circumstances {
         } else if self.destination_status == Some(DestinationStatus::Maintenance) {
             let detail = "the destination is in maintenance; set its status to active to send it";
             because(WaitingReason::Maintenance, detail, None)
+        } else if self.due_at >= ON_HOLD && self.batch_id.is_none() {
+            let detail = "an earlier message about the same order has not ended";
+            because(WaitingReason::Ordering, detail, None)
         } else if self.due_at >= ON_HOLD {
             let detail = "an earlier distribution of its sequential batch has not ended";
             because(WaitingReason::SequentialBatch, detail, None)
@@ -66,6 +72,9 @@ impl Circumstances {
         } else if let Some(error) = self.error.as_ref().filter(|_| self.due_at > now) {
             let detail = format!("its last attempt failed: {error}");
             because(WaitingReason::Backoff, &detail, Some(self.due_at))
+        } else if let Some(slot) = self.next_slot_at {
+            let detail = "the destination's rate limit holds it back";
+            because(WaitingReason::RateLimit, detail, Some(slot.max(self.due_at)))
         } else {
             because(WaitingReason::Queued, "it waits for its turn", Some(self.due_at))
         })
