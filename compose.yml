@@ -380,6 +380,7 @@ services:
       SECRETS_KEY_FILE: /data/distributor.key
       ENCRYPT_PAYLOADS:
       KEEP_MAX_GB:
+      FAILING_AFTER_SEC:
       SMTP_URL:
       MAIL_FROM:
       AMQP_URL:

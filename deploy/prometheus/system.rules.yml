@@ -141,6 +141,12 @@ groups:
         annotations:
           summary: 'the distributor gives up messages'
           description: '`GET /api/v1/distribution/list?status=failed` names them. They can be sent again: docs/messages.md.'
+      - alert: DestinationsFail
+        expr: 'max(distributor_destinations_failing) > 0'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'destinations keep failing'
+          description: '`dronedispatch webhooks list --all-tenants` shows their errors and backlogs.'
       - alert: WorkflowsStandStill
         expr: 'workflow_stuck > 0'
         for: 5m

@@ -72,6 +72,10 @@ pub struct Config {
     #[arg(long, env = "AMQP_URL", value_name = "URL", hide_env_values = true)]
     pub amqp_url: Option<String>,
 
+    /// Seconds for which a destination's attempts may fail before its owner and the operators are notified
+    #[arg(long, env = "FAILING_AFTER_SEC", default_value_t = 300, value_name = "SECONDS")]
+    pub failing_after_sec: u32,
+
     /// File with the objectives that reports compare orders with, as for `dronedispatch slo`
     #[arg(long, env = "SLO_FILE", value_name = "FILE")]
     pub slo_file: Option<PathBuf>,
@@ -182,6 +186,16 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(error.contains("ALLOW_NETS") && error.contains("localhost"), "{error}");
+    }
+
+    #[test]
+    fn a_destination_may_fail_for_five_minutes() {
+        assert_eq!(
+            try_parse_from::<Config>(["distributor"]).unwrap().failing_after_sec,
+            300
+        );
+        let error = try_parse_from::<Config>(["distributor", "--failing-after-sec=5m"]).unwrap_err();
+        assert!(error.to_string().contains("FAILING_AFTER_SEC"), "{error}");
     }
 
     #[test]

@@ -16,7 +16,7 @@
 //! - `operations`: what one transaction does, such as accepting a submission; `channels`: the protocols
 //! - the background work: `worker` runs the jobs of `delivery`, `health` and `reporting`; `orders` and `alerts` turn the changes
 //!   that `follow` reads from the KV into events; `stream` numbers events for live readers; `retention` deletes old rows;
-//!   `lists` keeps lists and statistics fast
+//!   `lists` keeps lists and statistics fast; `monitor` notices destinations that keep failing
 //! - `api`: the HTTP routes
 //! - `run`: start-up
 
@@ -30,6 +30,7 @@ mod health;
 mod key_file;
 mod lists;
 mod model;
+mod monitor;
 mod operations;
 mod orders;
 mod reporting;

@@ -25,6 +25,7 @@ use tokio::sync::{Mutex, watch};
 use crate::follow::{Follower, PAGE, Source, TRANSACTION_TIME};
 use crate::model::event::Event;
 use crate::model::order::{LOOK_BACK, Progress, event_of, key_of_time, name_of, timestamp};
+use crate::model::order_step::record_at;
 use crate::operations::Context;
 use crate::operations::routing::Router;
 use crate::store::orders;
@@ -140,7 +141,8 @@ fn create_events(cx: &mut Context<'_>, changed: &[Changed], time: Duration) -> R
         if index > 0 && started.elapsed() >= time {
             return Ok(index);
         }
-        let new = orders::lock(cx.tx, id)?.new_entries(&order.history);
+        let progress = orders::lock(cx.tx, id)?;
+        let new = progress.new_entries(&order.history);
         // The feed may give an older record than the one that was read.
         let Some(last) = new.last() else { continue };
         let Some(owner) = tenant_of(record.get()) else { continue };
@@ -153,18 +155,19 @@ fn create_events(cx: &mut Context<'_>, changed: &[Changed], time: Duration) -> R
         };
         let chain = order.chain.as_deref().and_then(|chain| chain.parse().ok());
         let chain = chain.unwrap_or_default();
-        for entry in new {
-            let event = Event::new(
-                event_of(entry),
-                timestamp(entry.at),
-                record.get(),
-                Creator::Customer,
-                &chain,
-            );
-            let order_id = Some(id.as_str());
-            router.publish(cx, &Event { order_id, ..event }, None)?;
+        let first = order.history.len() - new.len();
+        let mut sequence = progress.next_sequence(first) - 1;
+        for (step, entry) in (first..).zip(new) {
+            sequence += 1;
+            let data = record_at(record.get(), &order.history, step);
+            let event = Event {
+                order_id: Some(id),
+                sequence: Some(sequence),
+                ..Event::new(event_of(entry), timestamp(entry.at), &data, Creator::Customer, &chain)
+            };
+            router.publish(cx, &event, None)?;
         }
-        orders::advance(cx.tx, id, &Progress::at(last), order.status.is_open())?;
+        orders::advance(cx.tx, id, &Progress::at(last, sequence), order.status.is_open())?;
     }
     Ok(changed.len())
 }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use access::{Access, KeySource};
 use anyhow::Context;
@@ -20,6 +21,7 @@ use crate::config::Config;
 use crate::delivery::AttemptCounters;
 use crate::follow::Follower;
 use crate::model::event::PAYLOAD_MAX;
+use crate::monitor::Monitor;
 use crate::operations::Storage;
 use crate::orders::{Interest, OrderEvents};
 use crate::reporting::Generator;
@@ -93,6 +95,11 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     });
     tasks.spawn("alert events", OPTIONAL, |beat, shutdown| {
         follower.run::<AlertEvents>(beat, shutdown)
+    });
+    let failing_after = Duration::from_secs(config.failing_after_sec.into());
+    let monitor = Monitor::new(storage.clone(), failing_after, &runtime.metrics);
+    tasks.spawn("destination health", OPTIONAL, |beat, shutdown| {
+        monitor.run(beat, shutdown)
     });
     runtime.spawn_retention(retention::Policy {
         interest: Arc::clone(&interest),

@@ -20,6 +20,7 @@ use crate::model::generation::family_of;
 use crate::model::report::SOURCE_SERVICE;
 use crate::model::task::SubscriptionKey;
 use crate::model::vault::Vault;
+use crate::model::webhook;
 use crate::store::streams;
 
 /// Events are kept for this long, and collected for this long after the last reader has gone.
@@ -43,12 +44,13 @@ pub(crate) struct NumberedEvent {
 
 impl NumberedEvent {
     /// Joins the stored JSON. Serializing a struct would parse each payload again for each reader.
-    fn new(number: i64, at: Timestamp, kind: &str, routing: &str, payload: &str) -> Self {
+    fn new(number: i64, at: Timestamp, sequence: Option<u32>, kind: &str, routing: &str, payload: &str) -> Self {
         let kind = Json::from(kind);
         // JSON strings cannot contain raw line breaks, so this changes only whitespace.
         let payload = payload.replace(['\n', '\r'], " ");
+        let position = webhook::position_fields(at, sequence);
         let message = format!(
-            r#"{{"event_id":"{number}","timestamp":"{at}","data_type":{kind},"report_data":{payload},"routing":{routing},"metadata":{{"source_service":"{SOURCE_SERVICE}"}}}}"#
+            r#"{{"event_id":"{number}","timestamp":"{at}"{position},"data_type":{kind},"report_data":{payload},"routing":{routing},"metadata":{{"source_service":"{SOURCE_SERVICE}"}}}}"#
         );
         Self { number, message }
     }
@@ -56,7 +58,7 @@ impl NumberedEvent {
     /// Says that the events up to this number are missing.
     fn gap(position: i64, now: Timestamp) -> Self {
         let payload = r#"{"reason":"events after the last one you have seen are no longer kept"}"#;
-        Self::new(position, now, GAP, "{}", payload)
+        Self::new(position, now, None, GAP, "{}", payload)
     }
 }
 
@@ -238,7 +240,14 @@ impl Reader {
             self.at = row.position;
             if self.feed.wants(&row.data_type) {
                 let payload = self.streams.vault.open_payload(row.payload)?;
-                let event = NumberedEvent::new(row.position, row.happened_at, &row.data_type, &row.routing, &payload);
+                let event = NumberedEvent::new(
+                    row.position,
+                    row.happened_at,
+                    row.sequence,
+                    &row.data_type,
+                    &row.routing,
+                    &payload,
+                );
                 self.waiting.push_back(event);
             }
         }

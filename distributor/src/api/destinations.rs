@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use api_common::checks::period;
 use axum::extract::State;
-use distributor_api::DestinationId;
 use distributor_api::audit::AuditAction;
 use distributor_api::destination::{
     AcceptedTest, DeletedDestination, DestinationDetails, DestinationList, DestinationQuery, DestinationWithSecret,
@@ -12,6 +11,7 @@ use distributor_api::destination::{
 };
 use distributor_api::distribution::Replayed;
 use distributor_api::ownership::{ListQuery, TenantQuery};
+use distributor_api::{Creator, DestinationId};
 use http::Method;
 use service::auth::Right;
 use service::http::route::{delete, get, patch, post, put};
@@ -26,9 +26,9 @@ use crate::model::masking::Update;
 use crate::model::ownership::{Selection, readable_tenant};
 use crate::operations::change::change_destination;
 use crate::operations::configure::save_destination;
-use crate::operations::control;
 use crate::operations::delete::delete_destination;
-use crate::store::{catalog, creators, destinations};
+use crate::operations::{Context, control};
+use crate::store::{catalog, creators, delivery_health, destinations};
 
 pub(super) fn routes() -> [AppRoute; 9] {
     [
@@ -97,10 +97,17 @@ async fn show(
     Query(query): Query<TenantQuery>,
 ) -> Result<Json<DestinationDetails>> {
     let (owner, reader) = (readable_tenant(&caller, query.tenant)?, caller.creator);
-    let found = app
-        .storage
-        .read(move |cx| catalog::destination(cx.tx, reader, &owner, &id)?.details(reader, cx.vault));
+    let found = app.storage.read(move |cx| {
+        let found = catalog::destination(cx.tx, reader, &owner, &id)?;
+        details_of(cx, found, reader)
+    });
     Ok(Json(found.await?))
+}
+
+fn details_of(cx: &mut Context<'_>, destination: Destination, reader: Creator) -> error::Result<DestinationDetails> {
+    let mut details = destination.details(reader, cx.vault)?;
+    delivery_health::complete(cx.tx, std::slice::from_mut(&mut details.summary))?;
+    Ok(details)
 }
 
 /// Handles `PUT` and `PATCH`.
@@ -121,11 +128,12 @@ async fn change(
         warnings.add("secret is ignored; POST /destinations/ID/rotate-secret changes it");
     }
     let (channels, vault, reader) = (app.channels.clone(), Arc::clone(&app.storage.vault), caller.creator);
-    let changed =
-        app.write_subscribers(move |cx| change_destination(cx, &caller, &id, change.clone(), update, &channels));
-    let (old, new) = changed.await?;
+    let changed = app.write_subscribers(move |cx| {
+        let (old, new) = change_destination(cx, &caller, &id, change.clone(), update, &channels)?;
+        Ok((old, new.clone(), details_of(cx, new, reader)?))
+    });
+    let (old, new, details) = changed.await?;
     warnings::of_destination(&new, &vault.open(&new.configuration)?, &warnings);
-    let details = new.details(reader, &vault)?;
     copies.warn_if_edited([&old.summary(reader, &vault), &details.summary], &warnings);
     Ok(Json(details))
 }

@@ -6,6 +6,7 @@ use distributor_api::{Creator, LABEL_MAX};
 use service::http::Warnings;
 
 use crate::model::alert::ALERT_EVENTS;
+use crate::model::delivery_health::DESTINATION_EVENTS;
 use crate::model::event::{REPORT_DISTRIBUTED, matches};
 
 /// The steps of an order.
@@ -46,6 +47,7 @@ impl Events {
         let mut names = ORDER_EVENTS.to_vec();
         if !matches!(self, Self::Orders) {
             names.push(REPORT_DISTRIBUTED);
+            names.extend(DESTINATION_EVENTS);
         }
         if matches!(self, Self::Stream(_)) {
             names.extend(ReportType::ALL.iter().map(|kind| kind.name()));
@@ -95,6 +97,7 @@ fn doubt(pattern: &str, events: Events) -> Option<String> {
         ("deliver", &ORDER_EVENTS[..]),
         ("workflow", &WORKFLOW_EVENTS[..]),
         ("alert_", &ALERT_EVENTS[..]),
+        ("destination_", &DESTINATION_EVENTS[..]),
     ];
     for (family, names) in families {
         let is_ending = names.iter().any(|name| name.ends_with(&format!("_{lower}")));

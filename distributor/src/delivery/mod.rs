@@ -19,11 +19,11 @@ use service::metrics::Metrics;
 
 use self::verdict::{Verdict, classify, failed};
 use crate::channels::{Channels, Message, excerpt};
-use crate::model::webhook;
+use crate::model::webhook::{self, Envelope};
 use crate::operations::completion::refresh;
-use crate::operations::{Context, Storage, callbacks};
+use crate::operations::{Context, Storage, callbacks, notices};
 use crate::store::deliveries::{self, Exchange};
-use crate::store::destinations;
+use crate::store::{delivery_health, destinations};
 
 /// How often one delivery checks whether its destination's maintenance is over. An update through the API resumes it at once.
 const MAINTENANCE_PAUSE: Duration = Duration::from_mins(1);
@@ -159,7 +159,13 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
         }
     };
     let payload = cx.vault.open_payload(delivery.payload)?;
-    let body = match webhook::body(&delivery.data_type, delivery.created_at, &payload, &renamed) {
+    let envelope = Envelope {
+        kind: &delivery.data_type,
+        at: delivery.created_at,
+        sequence: delivery.sequence,
+        is_for_people: matches!(configuration.protocol, Protocol::Email | Protocol::Slack),
+    };
+    let body = match webhook::body(envelope, &payload, &renamed) {
         Ok(body) => body,
         Err(error) => {
             return Ok(Loaded::Skipped(dead(format!(
@@ -228,12 +234,15 @@ pub(crate) fn record(
     };
     if let Some(destination) = &parents.destination_id {
         if status == DeliveryStatus::Success {
-            destinations::count_use(cx.tx, destination, cx.now)?;
+            delivery_health::count_success(cx.tx, destination, cx.now)?;
+        } else if let Some(error) = sent.and(outcome.error()) {
+            delivery_health::count_failure(cx.tx, destination, error, cx.now)?;
         }
         if sent.and_then(|sent| sent.response_status) == Some(StatusCode::GONE.as_u16()) {
             // Resume the lane, so that its waiting deliveries fail now instead of one per pause.
             resume(cx.tx, destination, cx.now)?;
             destinations::set_status(cx.tx, destination, DestinationStatus::Inactive)?;
+            notices::after_gone(cx, destination)?;
         }
     }
     refresh(cx, &parents.distribution_id)?;

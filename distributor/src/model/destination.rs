@@ -10,6 +10,7 @@ use distributor_api::destination::{
     DestinationChange, DestinationDetails, DestinationStatus, DestinationSummary, DestinationWithSecret, HealthCheck,
     HealthStatus, INTERVAL_SEC, NewDestination, Protocol, TIMEOUT_SEC, TransformConfig,
 };
+use distributor_api::health::DeliveryHealth;
 use distributor_api::secret::MASK;
 use distributor_api::{Creator, DestinationId, TEXT_MAX};
 use error::{Error, Result};
@@ -246,7 +247,7 @@ impl Destination {
         })
     }
 
-    /// What a list shows `reader` of it.
+    /// What a list shows `reader` of it, without `delivery_health`, which needs a query.
     pub(crate) fn summary(self, reader: Creator, vault: &Vault) -> DestinationSummary {
         // One damaged row must not hide the others, nor its own id, with which it can be deleted.
         let endpoint = match vault.open(&self.configuration) {
@@ -267,6 +268,7 @@ impl Destination {
             events: self.events.0,
             status: self.status,
             last_health_check: self.checked_at,
+            delivery_health: DeliveryHealth::default(),
             last_used: self.last_used,
             usage_count: self.usage_count,
             tags: self.tags.0,

@@ -61,6 +61,7 @@ pub(crate) struct NewDistribution<'a> {
     #[serde(with = "null_as_default")]
     pub(crate) creator: Creator,
     pub(crate) chain: Option<&'a Chain>,
+    pub(crate) sequence: Option<u32>,
     /// JSON
     #[serde(skip)]
     pub(crate) payload: &'a str,
@@ -96,6 +97,7 @@ impl<'a> NewDistribution<'a> {
             is_test: false,
             creator: event.creator,
             chain: unless_default(event.chain),
+            sequence: event.sequence,
             payload: event.payload,
             is_held: false,
         }

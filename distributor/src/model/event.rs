@@ -18,6 +18,8 @@ pub(crate) struct Event<'a> {
     /// The `type` that receivers see.
     pub(crate) kind: &'a str,
     pub(crate) at: Timestamp,
+    /// For a step of an order: its number among that order's events, from 1.
+    pub(crate) sequence: Option<u32>,
     /// JSON
     pub(crate) payload: &'a str,
     /// The person it is about, if that is known.
@@ -35,6 +37,7 @@ impl<'a> Event<'a> {
         Self {
             kind,
             at,
+            sequence: None,
             payload,
             data_subject: None,
             order_id: None,
@@ -44,12 +47,12 @@ impl<'a> Event<'a> {
     }
 
     pub(crate) fn inputs(&self) -> Inputs {
-        Inputs::new(Some(self.kind), Some(self.at), self.payload)
+        Inputs::numbered(Some(self.kind), Some(self.at), self.sequence, self.payload)
     }
 }
 
 /// What expressions can name: the fields of a message, as receivers of webhooks get it. `payload` is another name of `data`.
-pub(crate) const NAMES: [&str; 4] = ["type", "timestamp", "data", "payload"];
+pub(crate) const NAMES: [&str; 6] = ["type", "timestamp", "timestamp_ms", "sequence", "data", "payload"];
 
 /// The values of a message, for expressions. Numbers keep their text.
 #[derive(Debug)]
@@ -63,6 +66,11 @@ pub(crate) struct Inputs {
 impl Inputs {
     /// `payload` is JSON.
     pub(crate) fn new(kind: Option<&str>, at: Option<Timestamp>, payload: &str) -> Self {
+        Self::numbered(kind, at, None, payload)
+    }
+
+    /// Like [`Self::new`], for a message that may have a `sequence`.
+    pub(crate) fn numbered(kind: Option<&str>, at: Option<Timestamp>, sequence: Option<u32>, payload: &str) -> Self {
         let (data, unreadable) = match payload.parse::<Json>() {
             Ok(data) => (data, None),
             Err(error) => (Json::Null, Some(error)),
@@ -70,6 +78,8 @@ impl Inputs {
         let message = Json::object([
             ("type", Json::from(kind)),
             ("timestamp", Json::from(at.map(|at| at.to_string()))),
+            ("timestamp_ms", Json::from(at.map(Timestamp::as_millis))),
+            ("sequence", Json::from(sequence)),
             ("payload", data.clone()),
             ("data", data),
         ]);

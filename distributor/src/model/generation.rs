@@ -7,6 +7,7 @@ use distributor_api::Creator;
 use serde::{Deserialize, Serialize};
 
 use super::alert::ALERT_EVENTS;
+use super::delivery_health::DESTINATION_EVENTS;
 
 /// The event types that one release added.
 #[derive(Debug)]
@@ -20,12 +21,20 @@ pub(crate) struct Family {
 }
 
 /// All later families, oldest first. A released entry never changes.
-pub(crate) const ADDED: [Family; 1] = [Family {
-    generation: Generation(1),
-    prefix: "alert_",
-    names: &ALERT_EVENTS,
-    is_for_staff: true,
-}];
+pub(crate) const ADDED: [Family; 2] = [
+    Family {
+        generation: Generation(1),
+        prefix: "alert_",
+        names: &ALERT_EVENTS,
+        is_for_staff: true,
+    },
+    Family {
+        generation: Generation(2),
+        prefix: "destination_",
+        names: &DESTINATION_EVENTS,
+        is_for_staff: false,
+    },
+];
 
 /// The family that added an event type. `None` for the first types, and for those of submissions.
 pub(crate) fn family_of(kind: &str) -> Option<&'static Family> {

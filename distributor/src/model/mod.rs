@@ -3,7 +3,8 @@
 //! - `destination`, `configuration`: who receives, and how; `vault`: how their secrets are stored
 //! - `masking`, `masked_url`: how responses hide those; `keyring`: what signs; `change`: partial changes of rules and subscriptions
 //! - `submission`: what programs may send; `distribution`: what is sent, and its status; `webhook`: the message
-//! - `event`, `order`, `alert`: what happens; `rule`, `filter`, `generation`: what decides about it; `allowance`, `diagnostics`:
+//! - `event`, `order`, `order_step`, `alert`, `delivery_health`: what happens;
+//!   `rule`, `filter`, `generation`: what decides about it; `allowance`, `diagnostics`:
 //!   the limits and the warnings of users' expressions
 //! - `subscription`: who gets reports; `due`, `schedule`, `period`: when; `report`, `tally`: what they say
 //! - `caller`: who sends a request; `ownership`: whose rows they read; `page`: which part of a list they get; `task`: the jobs
@@ -14,6 +15,7 @@ pub(crate) mod allowance;
 pub(crate) mod caller;
 pub(crate) mod change;
 pub(crate) mod configuration;
+pub(crate) mod delivery_health;
 pub(crate) mod destination;
 pub(crate) mod diagnostics;
 pub(crate) mod distribution;
@@ -27,6 +29,7 @@ pub(crate) mod masked_url;
 pub(crate) mod masking;
 pub(crate) mod message;
 pub(crate) mod order;
+pub(crate) mod order_step;
 pub(crate) mod ownership;
 pub(crate) mod page;
 pub(crate) mod period;

@@ -15,14 +15,22 @@ pub(crate) const LOOK_BACK: Duration = Duration::from_hours(25);
 pub(crate) struct Progress {
     pub(crate) last_entry: String,
     pub(crate) last_at: Timestamp,
+    /// The `sequence` of that event. 0 if an earlier release created it.
+    pub(crate) last_sequence: u32,
 }
 
 impl Progress {
-    pub(crate) fn at(entry: &HistoryEntry) -> Self {
+    pub(crate) fn at(entry: &HistoryEntry, sequence: u32) -> Self {
         Self {
             last_entry: name_of(entry),
             last_at: timestamp(entry.at),
+            last_sequence: sequence,
         }
+    }
+
+    /// The `sequence` of the first new entry, which has this index. A full history drops entries, so the index alone could repeat.
+    pub(crate) fn next_sequence(&self, index: usize) -> u32 {
+        self.last_sequence.max(u32::try_from(index).unwrap_or(0)) + 1
     }
 
     /// The entries after it. Long histories drop old entries; if this one is gone, its time is used instead.
@@ -93,9 +101,10 @@ mod tests {
         let start = Progress {
             last_entry: String::new(),
             last_at: Timestamp::from_millis(-1),
+            last_sequence: 0,
         };
         assert_eq!(start.new_entries(&history).len(), 4);
-        let new = |last: &HistoryEntry| Progress::at(last).new_entries(&history).len();
+        let new = |last: &HistoryEntry| Progress::at(last, 1).new_entries(&history).len();
         for (index, last) in history.iter().enumerate() {
             assert_eq!(new(last), 3 - index);
         }
@@ -105,6 +114,12 @@ mod tests {
             "it was dropped from the history"
         );
         assert_eq!(new(&entry(4.0, DeliveryStatus::Delivered)), 0, "this record is older");
+    }
+
+    #[test]
+    fn sequences_rise_after_an_upgrade_and_in_a_full_history() {
+        let after = |sequence, index| Progress::at(&entry(1.0, DeliveryStatus::Pending), sequence).next_sequence(index);
+        assert_eq!([after(0, 0), after(0, 3), after(3, 3), after(40, 31)], [1, 4, 4, 41]);
     }
 
     #[test]

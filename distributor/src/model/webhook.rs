@@ -5,26 +5,46 @@ use std::collections::BTreeMap;
 use clock::Timestamp;
 use expr::Json;
 
+/// The fields around a payload.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Envelope<'a> {
+    pub(crate) kind: &'a str,
+    pub(crate) at: Timestamp,
+    pub(crate) sequence: Option<u32>,
+    /// People read the message, so it leaves out the fields that programs sort by.
+    pub(crate) is_for_people: bool,
+}
+
+/// The JSON of `timestamp_ms` and `sequence`, each with a comma in front.
+pub(crate) fn position_fields(at: Timestamp, sequence: Option<u32>) -> String {
+    let sequence = sequence.map_or_else(String::new, |number| format!(r#","sequence":{number}"#));
+    format!(r#","timestamp_ms":{}{sequence}"#, at.as_millis())
+}
+
 /// Builds the body. The JSON in `payload` is copied verbatim unless fields are renamed, which happens in the order of their old
 /// paths. Numbers always keep their digits.
 ///
 /// # Errors
 /// Fields are to be renamed, and `Json` cannot represent the payload, such as a text with a lone surrogate.
 pub(crate) fn body(
-    data_type: &str,
-    timestamp: Timestamp,
+    envelope: Envelope<'_>,
     payload: &str,
     renamed: &BTreeMap<String, String>,
 ) -> serde_json::Result<String> {
+    let (kind, at) = (Json::from(envelope.kind), envelope.at);
+    let position = if envelope.is_for_people {
+        String::new()
+    } else {
+        position_fields(at, envelope.sequence)
+    };
+    let around = |data: &str| format!(r#"{{"type":{kind},"timestamp":"{at}"{position},"data":{data}}}"#);
     if renamed.is_empty() {
         // Serializing a struct would parse up to a megabyte in each attempt. The payload was validated when it was stored.
-        let data_type = Json::from(data_type);
-        return Ok(format!(
-            r#"{{"type":{data_type},"timestamp":"{timestamp}","data":{payload}}}"#
-        ));
+        return Ok(around(payload));
     }
-    let (at, data) = (timestamp.to_string().into(), payload.parse()?);
-    let mut body = Json::object([("type", data_type.into()), ("timestamp", at), ("data", data)]);
+    // Parsed separately, so that the envelope does not count towards the payload's nesting.
+    let mut body: Json = around("null").parse()?;
+    put(&mut body, "data", payload.parse()?);
     for (from, to) in renamed {
         if let Some(value) = take(&mut body, from) {
             put(&mut body, to, value);
@@ -59,12 +79,37 @@ mod tests {
 
     use super::*;
 
+    fn envelope(kind: &str) -> Envelope<'_> {
+        Envelope {
+            kind,
+            at: Timestamp::EPOCH,
+            sequence: None,
+            is_for_people: true,
+        }
+    }
+
+    #[test]
+    fn programs_get_milliseconds_and_the_sequence() {
+        let step = Envelope {
+            at: Timestamp::from_millis(1_234),
+            sequence: Some(3),
+            is_for_people: false,
+            ..envelope("t")
+        };
+        assert_eq!(
+            body(step, "1", &BTreeMap::new()).unwrap(),
+            r#"{"type":"t","timestamp":"1970-01-01T00:00:01Z","timestamp_ms":1234,"sequence":3,"data":1}"#
+        );
+        let renamed = BTreeMap::from([("sequence".to_owned(), "n".to_owned())]);
+        assert!(body(step, "1", &renamed).unwrap().contains(r#""n":3"#));
+    }
+
     #[test]
     fn renaming_keeps_the_digits_of_numbers() {
         let renamed = BTreeMap::from([("data.id".to_owned(), "id".to_owned())]);
         let payload = r#"{"id":12345678901234567890123,"rest":[1.10,1e400]}"#;
         assert_eq!(
-            body("t", Timestamp::EPOCH, payload, &renamed).unwrap(),
+            body(envelope("t"), payload, &renamed).unwrap(),
             r#"{"data":{"rest":[1.10,1e400]},"id":12345678901234567890123,"timestamp":"1970-01-01T00:00:00Z","type":"t"}"#
         );
     }
@@ -76,19 +121,19 @@ mod tests {
             ("data.missing".to_owned(), "x".to_owned()),
             ("type".to_owned(), "meta.kind".to_owned()),
         ]);
-        let plain = body("report", Timestamp::EPOCH, r#"{"total": 1.50}"#, &BTreeMap::new()).unwrap();
+        let plain = body(envelope("report"), r#"{"total": 1.50}"#, &BTreeMap::new()).unwrap();
         assert_eq!(
             plain,
             r#"{"type":"report","timestamp":"1970-01-01T00:00:00Z","data":{"total": 1.50}}"#
         );
         let body: Value =
-            serde_json::from_str(&body("report", Timestamp::EPOCH, r#"{"total":7,"x":1}"#, &renamed).unwrap()).unwrap();
+            serde_json::from_str(&body(envelope("report"), r#"{"total":7,"x":1}"#, &renamed).unwrap()).unwrap();
         assert_eq!(
             body,
             json!({ "count": 7, "data": { "x": 1 }, "meta": { "kind": "report" }, "timestamp": "1970-01-01T00:00:00Z" })
         );
         let half_a_character = r#""\ud83d""#;
-        super::body("report", Timestamp::EPOCH, half_a_character, &renamed).unwrap_err();
-        super::body("report", Timestamp::EPOCH, half_a_character, &BTreeMap::new()).unwrap();
+        super::body(envelope("report"), half_a_character, &renamed).unwrap_err();
+        super::body(envelope("report"), half_a_character, &BTreeMap::new()).unwrap();
     }
 }

@@ -8,6 +8,7 @@ use error::{Error, Result};
 use jobs::{NEVER, NewTask, Priority, queue};
 
 use super::context::Context;
+use super::notices;
 use super::references::lock_named;
 use crate::model::caller::{Caller, assign_creator};
 use crate::model::configuration::EndpointCheck;
@@ -27,6 +28,7 @@ pub(crate) fn save_destination(cx: &mut Context<'_>, destination: &Destination, 
         status: destination.status,
     };
     cx.audit(&destination.owner, action, Resource::Destination(destination), details)?;
+    notices::after_update(cx, &destination.id)?;
     let id = &health_check_job(&destination.id);
     if destination.health_check.is_none() {
         queue::delete(cx.tx, id)?;

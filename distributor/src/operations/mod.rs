@@ -8,7 +8,7 @@
 //! - `configure`: stores destinations, rules and subscriptions; `reports`: sends a report
 //! - `change`, `delete`: change and delete those; `references`: what names a destination
 //! - `callbacks`: the secret that signs them; `privacy`: exports and erases
-//! - `messages`: opens and resends a message
+//! - `messages`: opens and resends a message; `notices`: reports a destination's trouble
 
 pub(crate) mod callbacks;
 pub(crate) mod change;
@@ -18,6 +18,7 @@ mod context;
 pub(crate) mod control;
 pub(crate) mod delete;
 pub(crate) mod messages;
+pub(crate) mod notices;
 pub(crate) mod privacy;
 mod references;
 pub(crate) mod reports;

@@ -110,10 +110,20 @@ impl Router {
     ///
     /// The staff's receivers get a distribution of their own, because its status shows their names and responses.
     pub(crate) fn publish(&self, cx: &mut Context<'_>, event: &Event<'_>, max_retries: Option<u32>) -> Result<()> {
+        let is_for_staff = family_of(event.kind).is_some_and(|family| family.is_for_staff);
+        self.publish_to(cx, event, max_retries, |to| !(is_for_staff && to.creator.is_customer()))
+    }
+
+    /// Like [`Self::publish`], but only to the receivers that may get it.
+    pub(super) fn publish_to(
+        &self,
+        cx: &mut Context<'_>,
+        event: &Event<'_>,
+        max_retries: Option<u32>,
+        may_get: impl Fn(&Receiver) -> bool,
+    ) -> Result<()> {
         let mut routing = self.route(cx, event)?;
-        if family_of(event.kind).is_some_and(|family| family.is_for_staff) {
-            routing.receivers.retain(|receiver| !receiver.creator.is_customer());
-        }
+        routing.receivers.retain(may_get);
         let is_for_staff = |receiver: &Receiver| [receiver.creator, event.creator].contains(&Creator::Staff);
         let (of_staff, others): (Vec<_>, Vec<_>) = routing.receivers.into_iter().partition(is_for_staff);
         for (creator, receivers) in [(Creator::Staff, of_staff), (event.creator, others)] {

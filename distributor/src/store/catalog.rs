@@ -10,6 +10,7 @@ use error::{Error, Result};
 use serde::Deserialize;
 
 use super::creators::hidden_from;
+use super::delivery_health;
 use super::rules::StoredRule;
 use crate::model::caller::Caller;
 use crate::model::change::masked_address;
@@ -77,8 +78,10 @@ pub(crate) fn destinations(
     };
     let (rows, pagination) = listing.page(tx, reader, selection)?;
     let summary = |row: &Row| Ok(row.parse::<Destination>()?.summary(reader, vault));
+    let mut destinations = rows.iter().map(summary).collect::<Result<Vec<_>>>()?;
+    delivery_health::complete(tx, &mut destinations)?;
     Ok(DestinationList {
-        destinations: rows.iter().map(summary).collect::<Result<_>>()?,
+        destinations,
         pagination,
     })
 }

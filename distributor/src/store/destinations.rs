@@ -80,12 +80,6 @@ pub(crate) fn subscribers(tx: &mut dyn Transaction, owner: &TenantId) -> Result<
     tx.query_as(query, params![owner])
 }
 
-/// Counts a delivery that has arrived.
-pub(crate) fn count_use(tx: &mut dyn Transaction, id: &DestinationId, now: Timestamp) -> Result<()> {
-    let update = "UPDATE destinations SET last_used = $2, usage_count = usage_count + 1 WHERE id = $1";
-    tx.send(update, params![id, now])
-}
-
 pub(crate) fn set_status(tx: &mut dyn Transaction, id: &DestinationId, status: DestinationStatus) -> Result<()> {
     tx.send("UPDATE destinations SET status = $2 WHERE id = $1", params![id, status])
 }

@@ -9,6 +9,7 @@ pub(crate) mod callback_secrets;
 pub(crate) mod catalog;
 pub(crate) mod creators;
 pub(crate) mod deliveries;
+pub(crate) mod delivery_health;
 pub(crate) mod destinations;
 pub(crate) mod distributions;
 pub(crate) mod listings;
@@ -38,6 +39,7 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
     include_str!("../../migrations/0008_tenants_data_types.sql"),
     include_str!("../../migrations/0009_keys_callback_secrets.sql"),
     include_str!("../../migrations/0010_messages_lists.sql"),
+    include_str!("../../migrations/0011_sequences_delivery_health.sql"),
 ]);
 
 /// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.

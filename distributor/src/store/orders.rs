@@ -20,15 +20,15 @@ pub(crate) fn have_subscribers(tx: &mut dyn Transaction, now: Timestamp) -> Resu
 pub(crate) fn lock(tx: &mut dyn Transaction, id: &str) -> Result<Progress> {
     tx.query_one(
         "INSERT INTO orders_followed (order_id, last_entry, last_at, is_open) VALUES ($1, '', -1, 1)
-         ON CONFLICT (order_id) DO UPDATE SET order_id = excluded.order_id RETURNING last_entry, last_at",
+         ON CONFLICT (order_id) DO UPDATE SET order_id = excluded.order_id RETURNING last_entry, last_at, last_sequence",
         params![id],
     )
 }
 
 pub(crate) fn advance(tx: &mut dyn Transaction, id: &str, progress: &Progress, is_open: bool) -> Result<()> {
     tx.send(
-        "UPDATE orders_followed SET last_entry = $2, last_at = $3, is_open = $4 WHERE order_id = $1",
-        params![id, progress.last_entry, progress.last_at, is_open],
+        "UPDATE orders_followed SET last_entry = $2, last_at = $3, is_open = $4, last_sequence = $5 WHERE order_id = $1",
+        params![id, progress.last_entry, progress.last_at, is_open, progress.last_sequence],
     )
 }
 

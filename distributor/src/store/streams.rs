@@ -30,6 +30,7 @@ struct NewEvent<'a> {
     feed: &'a str,
     data_type: &'a str,
     happened_at: Timestamp,
+    sequence: Option<u32>,
     created_at: Timestamp,
     routing: Json<EventRouting<'a>>,
     payload: StoredPayload,
@@ -53,6 +54,7 @@ pub(crate) fn add(
         feed: subscription.map_or("", |subscription| &subscription.id),
         data_type: event.kind,
         happened_at: event.at,
+        sequence: event.sequence,
         created_at: now,
         routing: Json(EventRouting::new(
             event.kind,
@@ -130,6 +132,7 @@ pub(crate) struct EventRow {
     pub(crate) position: i64,
     pub(crate) data_type: String,
     pub(crate) happened_at: Timestamp,
+    pub(crate) sequence: Option<u32>,
     /// JSON, like `payload`.
     pub(crate) routing: String,
     pub(crate) payload: StoredPayload,

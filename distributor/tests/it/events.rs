@@ -73,6 +73,55 @@ async fn a_subscriber_hears_of_each_step_once_although_the_distributor_is_away()
     assert_eq!(steps(&receiver, 5).await, expected);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn after_downtime_each_event_shows_its_own_step() {
+    let mut distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    distributor.register("shop", &receiver.url(), &["delivery_*"]).await;
+    distributor.kill().await;
+    let (id, at) = (Uuid::now_v7().to_string(), now().ceil());
+    let record = json!({
+        "id": id, "status": "delivered", "drone_id": "d1", "leg": null,
+        "assigned_at": at + 0.25, "picked_up_at": at + 0.5, "delivered_at": at + 0.75,
+        "history": [
+            { "at": at, "status": "pending" },
+            { "at": at + 0.25, "status": "assigned", "leg": "to_origin", "drone_id": "d1" },
+            { "at": at + 0.5, "status": "in_flight", "leg": "to_origin", "drone_id": "d1" },
+            { "at": at + 0.5, "status": "in_flight", "leg": "to_destination", "drone_id": "d1" },
+            { "at": at + 0.75, "status": "delivered", "drone_id": "d1" },
+        ],
+    });
+    let kv = distributor.kv.client();
+    kv.put(&format!("delivery:{id}"), &record).await.unwrap();
+    distributor.start_again().await;
+    let mut events: Vec<Value> = receiver.wait_for(5).await.into_iter().map(|one| one.body).collect();
+    events.sort_by_key(|event| event["sequence"].as_u64());
+    let shown = events.iter().map(|event| {
+        let (data, ms) = (&event["data"], event["timestamp_ms"].as_f64().unwrap() - at * 1_000.0);
+        let times = ["assigned_at", "picked_up_at", "delivered_at"]
+            .into_iter()
+            .filter(|name| data.get(name).is_some());
+        json!([
+            event["sequence"],
+            ms,
+            data["status"],
+            data["leg"],
+            data["drone_id"],
+            times.count()
+        ])
+    });
+    assert_eq!(
+        shown.collect::<Value>(),
+        json!([
+            [1, 0.0, "pending", null, null, 0],
+            [2, 250.0, "assigned", "to_origin", "d1", 1],
+            [3, 500.0, "in_flight", "to_origin", "d1", 1],
+            [4, 500.0, "in_flight", "to_destination", "d1", 2],
+            [5, 750.0, "delivered", null, "d1", 3],
+        ])
+    );
+}
+
 /// The types of the first so many events, sorted. What is repeated after a crash has the id of the first.
 async fn steps(receiver: &Receiver, count: usize) -> Vec<String> {
     let events = eventually(&format!("{count} events"), async || {

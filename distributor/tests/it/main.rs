@@ -7,6 +7,7 @@
 mod alerts;
 mod amqp;
 mod customers;
+mod delivery_health;
 mod destinations;
 mod editing;
 mod events;

@@ -50,6 +50,11 @@ fn read_event(body: NewEvent, headers: &HeaderMap, warnings: &Warnings) -> error
     if body.r#type.is_none() && body.timestamp.is_some() {
         warnings.add("timestamp is ignored: an event counts from its arrival");
     }
+    for (field, value) in [("timestamp_ms", body.timestamp_ms), ("sequence", body.sequence)] {
+        if body.r#type.is_none() && value.is_some() {
+            warnings.add(format!("{field} is ignored: an event counts from its arrival"));
+        }
+    }
     let name = body.event.or(body.r#type);
     let name = name.ok_or_else(|| Error::invalid("event", "missing; expected the name of the event"))?;
     let key = match body.key.unwrap_or_else(|| body.data["id"].clone()) {

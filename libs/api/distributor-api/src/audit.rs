@@ -53,6 +53,12 @@ pub enum AuditAction {
     Subscribe,
     Add,
     Erase,
+    /// A destination keeps failing.
+    Fail,
+    /// A message has arrived again.
+    Recover,
+    /// The receiver answered 410, so the destination became inactive.
+    Disable,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -77,6 +83,7 @@ pub enum AuditDetails {
     Subscription { subscription_id: String },
     Rename { from: String, to: String },
     RenamedDestination { destination: String, previous_name: String },
+    Health { message: String, name: String },
     Replay { replayed: u64 },
     Resend { webhook_id: DeliveryId },
     Erasure { distributions: usize },

@@ -10,6 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
+use crate::health::DeliveryHealth;
 use crate::ownership::{CreatedBy, unnamed_tenant};
 use crate::schema::{Date, Endpoint, FieldMapping, HeadersChange, Lines, Method, Name, Url, WebhookSecret};
 use crate::values::{Creator, DestinationId, DistributionId, LIMIT_MAX, TEXT_MAX};
@@ -53,7 +54,7 @@ pub enum DestinationStatus {
     Deprecated,
 }
 
-/// The result of the last health check.
+/// `unhealthy` if the last attempt or the last health check failed, and `unknown` without either.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum HealthStatus {
@@ -203,6 +204,8 @@ pub struct DestinationSummary {
     pub status: DestinationStatus,
     pub health_status: HealthStatus,
     pub last_health_check: Option<Timestamp>,
+    #[serde(default)]
+    pub delivery_health: DeliveryHealth,
     pub last_used: Option<Timestamp>,
     /// Deliveries that arrived.
     pub usage_count: u64,

@@ -12,6 +12,7 @@ pub mod audit;
 pub mod change;
 pub mod destination;
 pub mod distribution;
+pub mod health;
 pub mod message;
 pub mod ownership;
 pub mod privacy;

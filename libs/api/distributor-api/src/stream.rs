@@ -24,6 +24,12 @@ pub struct StreamEvent {
     /// A number that grows with each event.
     pub event_id: String,
     pub timestamp: Timestamp,
+    /// The same time in Unix milliseconds.
+    #[serde(default)]
+    pub timestamp_ms: i64,
+    /// For a step of an order: it rises with each event of that order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequence: Option<u32>,
     pub data_type: String,
     /// The payload: any JSON.
     pub report_data: Box<RawValue>,

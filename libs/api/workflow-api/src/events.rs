@@ -28,6 +28,12 @@ pub struct NewEvent {
     /// Every webhook message has one, but an event counts from its arrival.
     #[schemars(skip)]
     pub timestamp: Option<IgnoredAny>,
+    /// Like `timestamp`.
+    #[schemars(skip)]
+    pub timestamp_ms: Option<IgnoredAny>,
+    /// The webhook messages of orders have one.
+    #[schemars(skip)]
+    pub sequence: Option<IgnoredAny>,
 }
 
 #[derive(Debug, JsonSchema)]
