@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 
 use crate::alerts::AlertEvents;
 use crate::api::{self, App};
-use crate::channels::{Broker, Channels, Mailer};
+use crate::channels::{Broker, Channels, Jdbc, Kafka, Mailer};
 use crate::config::Config;
 use crate::delivery::AttemptCounters;
 use crate::follow::Follower;
@@ -142,6 +142,8 @@ fn channels(config: &Config, shutdown: &Shutdown) -> anyhow::Result<Channels> {
         customer_http: client(config.customer_rules())?,
         mail: config.smtp_url.as_deref().map(mailer).transpose()?,
         broker: config.amqp_url.as_deref().map(broker).transpose()?,
+        kafka: Kafka::default(),
+        jdbc: Jdbc::default(),
     })
 }
 

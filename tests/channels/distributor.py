@@ -75,6 +75,19 @@ class Distributor:
     def first_attempt(self, distribution: str) -> Any:
         return self.wait(f"{distribution}/attempts", lambda found: found["attempts"])["attempts"][0]
 
+    def first_error(self, distribution: str) -> str:
+        """Why the first attempt failed."""
+        return str(self.first_attempt(distribution)["error_message"])
+
+    def subscribe(self, channel: str, address: str) -> None:
+        """Subscribes `ops` to performance reports on demand."""
+        preferences = {"channels": [channel], "notification_settings": {channel: address}}
+        body = {"subscription_id": "ops", "subscriber_id": "ops", "subscription_type": "ON_DEMAND"}
+        self.post(
+            "/reporting/subscribe",
+            body | {"report_types": ["PERFORMANCE_REPORT"], "delivery_preferences": preferences},
+        )
+
     def place_order(self, *steps: str, **fields: Any) -> str:
         """Stores an order with steps such as `pending` or `in_flight:to_pickup`. Returns its id."""
         # The steps lie a little ahead, because a receiver gets nothing from before its registration.

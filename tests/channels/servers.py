@@ -1,11 +1,16 @@
 """Other people's servers, as child processes."""
 
 import contextlib
+import datetime
+import ipaddress
 import socket
 import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 from processes import wait_for
 
 
@@ -14,6 +19,19 @@ def free_ports(count: int) -> list[int]:
     with contextlib.ExitStack() as stack:
         listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
         return [listener.getsockname()[1] for listener in listeners]
+
+
+def self_signed(folder: Path) -> tuple[Path, Path]:
+    """Writes a certificate for 127.0.0.1, and its key. As `CA_FILE`, the certificate makes the distributor trust it."""
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.datetime.now(datetime.UTC)
+    name, day = x509.Name.from_rfc4514_string("CN=test"), datetime.timedelta(days=1)
+    addresses = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - day, now + day)
+    certificate, pem = builder.add_extension(addresses, False).sign(key, hashes.SHA256()), serialization.Encoding.PEM
+    certificate_file, key_file = folder / "server.crt", folder / "server.key"
+    certificate_file.write_bytes(certificate.public_bytes(pem))
+    key_file.write_bytes(key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
+    return certificate_file, key_file
 
 
 @contextlib.contextmanager

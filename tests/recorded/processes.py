@@ -71,8 +71,11 @@ def running_kv(programs: Path, folder: Path) -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def running_postgres(programs: Path) -> Iterator[str]:
-    """Runs a server on a Unix socket. Yields the URL of a database."""
+def running_postgres(programs: Path, port: int | None = None, files: dict[str, bytes] | None = None) -> Iterator[str]:
+    """Runs a server on a Unix socket, and on a loopback `port`. Yields the URL of a database.
+
+    `files` go into its data folder.
+    """
     # PostgreSQL refuses to run as root.
     user = "postgres" if os.getuid() == 0 else None
     with tempfile.TemporaryDirectory() as folder:
@@ -80,11 +83,19 @@ def running_postgres(programs: Path) -> Iterator[str]:
             shutil.chown(folder, user)
         initdb = [str(programs / "initdb"), "--auth=trust", "--username=test", "--no-sync", "-E", "UTF8", "-D", "data"]
         subprocess.run(initdb, cwd=folder, user=user, check=True, stdout=subprocess.DEVNULL)
+        for name, content in (files or {}).items():
+            file = Path(folder, "data", name)
+            file.write_bytes(content)
+            file.chmod(0o600)
+            if user:
+                shutil.chown(file, user)
         # The services retry after a deadlock, which by default is detected only after a second.
         settings = ["--listen_addresses=", "--fsync=off", "--deadlock_timeout=20ms"]
+        if port:
+            settings += ["--listen_addresses=127.0.0.1", f"--port={port}"]
         postgres = [str(programs / "postgres"), "-k", folder, "-D", "data", *settings]
         server = subprocess.Popen(postgres, cwd=folder, user=user, stderr=subprocess.DEVNULL)
-        url = f"postgres://test@{quote(folder, safe='')}/postgres"
+        url = f"postgres://test@{quote(folder, safe='')}{f':{port}' if port else ''}/postgres"
 
         def accepts_connections() -> bool:
             with contextlib.suppress(psycopg.OperationalError), psycopg.connect(url):

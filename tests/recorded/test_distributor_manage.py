@@ -9,7 +9,11 @@ OWN_SECRET = "whsec_AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 def test_editing(s: Scenario) -> None:
     configuration = {"endpoint": s.url("/shop") + "?token=t", "headers": {"X-A": "1", "X-B": "2"}}
     registered = s.post(REGISTER, {"name": "shop", "protocol": "REST", "configuration": configuration})
-    shop, rule, daily = f"/destinations/{registered['destination_id']}", f"{RULES}/heavy", "/reporting/subscription/daily"
+    shop, rule, daily = (
+        f"/destinations/{registered['destination_id']}",
+        f"{RULES}/heavy",
+        "/reporting/subscription/daily",
+    )
     s.post(RULES, {"name": "heavy", "conditions": {"events": ["invoice"]}, "actions": {"destinations": ["shop"]}})
     s.post(SUBSCRIBE, subscription("daily", ["RISK_REPORT"], {"API_WEBHOOK": "shop"}, subscription_type="ON_DEMAND"))
     for path in (shop, rule, daily):

@@ -27,21 +27,27 @@ pub(super) fn of_destination(destination: &Destination, configuration: &Configur
 /// Warns of the fields that the protocol does not use. `prefix` comes before their names.
 fn of_configuration(prefix: &str, configuration: &Configuration, warnings: &Warnings) {
     const HTTP: &[Protocol] = &[Protocol::Rest, Protocol::Slack];
+    const HEADERS: &[Protocol] = &[Protocol::Rest, Protocol::Slack, Protocol::Kafka, Protocol::MobilePush];
+    const LOGIN: &[Protocol] = &[Protocol::Sftp, Protocol::Kafka, Protocol::Jdbc];
     const S3: &[Protocol] = &[Protocol::S3];
     const SFTP: &[Protocol] = &[Protocol::Sftp];
     for (field, is_set, protocols) in [
         ("method", configuration.method != "POST", HTTP),
-        ("headers", !configuration.headers.is_empty(), HTTP),
+        ("headers", !configuration.headers.is_empty(), HEADERS),
         ("region", configuration.region.is_some(), S3),
         ("access_key", configuration.access_key.is_some(), S3),
         ("secret_key", configuration.secret_key.is_some(), S3),
         ("host_key", configuration.host_key.is_some(), SFTP),
-        ("password", configuration.password.is_some(), SFTP),
+        ("password", configuration.password.is_some(), LOGIN),
         ("private_key", configuration.private_key.is_some(), SFTP),
     ] {
         if is_set && !protocols.contains(&configuration.protocol) {
             let names: Vec<_> = protocols.iter().map(|protocol| protocol.name()).collect();
-            let (own, names) = (configuration.protocol.name(), names.join(" and "));
+            let (own, names) = (configuration.protocol.name(), names.join(", "));
+            let names = match names.rsplit_once(", ") {
+                Some((others, last)) => format!("{others} and {last}"),
+                None => names,
+            };
             warnings.add(format!(
                 "{prefix}{field} has no effect with the protocol {own}; it is for {names}"
             ));

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use api_common::chain::Chain;
-use distributor_api::{Creator, DeliveryId};
+use clock::Timestamp;
+use distributor_api::{Creator, DeliveryId, Priority};
 use http::{HeaderMap, StatusCode};
 use outbound::Reply;
 
 use crate::model::configuration::Configuration;
+use crate::model::placement::Placement;
 
 /// How long a receiver may take.
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -19,6 +21,11 @@ pub(crate) struct Message {
     pub(crate) id: DeliveryId,
     /// The type that receivers see.
     pub(crate) kind: String,
+    /// When it happened.
+    pub(crate) created_at: Timestamp,
+    pub(crate) priority: Priority,
+    /// Filled only for Kafka.
+    pub(crate) placement: Placement,
     /// JSON
     pub(crate) body: String,
     pub(crate) configuration: Configuration,

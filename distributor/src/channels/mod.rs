@@ -1,17 +1,24 @@
 //! The protocols over which messages are sent.
 //!
 //! - `rest`: signed requests; `mail`: e-mail; `amqp`: RabbitMQ; `s3` and `sftp`: files
+//! - `kafka`: records; `jdbc`: rows in PostgreSQL; `push`: ntfy
+//! - `server`: TCP under the address policy; `cache`: open connections
 //! - `message`: what they send; `readable`: messages for people
 //! - `failure`: why a message was not sent; `response`: what is kept of a response
 
 mod amqp;
+mod cache;
 mod failure;
+mod jdbc;
+mod kafka;
 mod mail;
 mod message;
+mod push;
 mod readable;
 mod response;
 mod rest;
 mod s3;
+mod server;
 mod sftp;
 
 use clock::Timestamp;
@@ -23,6 +30,8 @@ use outbound::{Outbound, Reply};
 pub(crate) use self::amqp::Broker;
 pub(crate) use self::failure::Failure;
 use self::failure::bad_endpoint;
+pub(crate) use self::jdbc::Jdbc;
+pub(crate) use self::kafka::Kafka;
 pub(crate) use self::mail::Mailer;
 pub(crate) use self::message::Message;
 pub(crate) use self::response::{excerpt, storable};
@@ -38,6 +47,8 @@ pub(crate) struct Channels {
     pub(crate) mail: Option<Mailer>,
     /// None without `AMQP_URL`.
     pub(crate) broker: Option<Broker>,
+    pub(crate) kafka: Kafka,
+    pub(crate) jdbc: Jdbc,
 }
 
 impl EndpointCheck for Channels {
@@ -56,6 +67,9 @@ impl EndpointCheck for Channels {
             Protocol::Amqp => amqp::check(endpoint),
             Protocol::S3 => s3::bucket(configuration).and_then(|_| check_url(endpoint)),
             Protocol::Sftp => check_url(&sftp::Target::new(configuration)?.server_url()),
+            Protocol::Kafka => kafka::check(self.http_for(creator), configuration, creator),
+            Protocol::Jdbc => jdbc::check(self.http_for(creator), configuration),
+            Protocol::MobilePush => push::check(self.http_for(creator), endpoint),
         }
     }
 }
@@ -86,6 +100,9 @@ impl Channels {
             },
             Protocol::S3 => s3::send(http, message).await,
             Protocol::Sftp => sftp::send(http, message).await,
+            Protocol::Kafka => Box::pin(self.kafka.send(http, message, now)).await,
+            Protocol::Jdbc => Box::pin(self.jdbc.send(http, message)).await,
+            Protocol::MobilePush => push::send(http, message).await,
         }
     }
 }

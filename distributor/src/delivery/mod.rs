@@ -19,6 +19,7 @@ use service::metrics::Metrics;
 
 use self::verdict::{Verdict, classify, failed};
 use crate::channels::{Channels, Message, excerpt};
+use crate::model::placement::Placement;
 use crate::model::webhook::{self, Envelope};
 use crate::operations::completion::refresh;
 use crate::operations::{Context, Storage, callbacks, notices};
@@ -163,7 +164,10 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
         kind: &delivery.data_type,
         at: delivery.created_at,
         sequence: delivery.sequence,
-        is_for_people: matches!(configuration.protocol, Protocol::Email | Protocol::Slack),
+        is_for_people: matches!(
+            configuration.protocol,
+            Protocol::Email | Protocol::Slack | Protocol::MobilePush
+        ),
     };
     let body = match webhook::body(envelope, &payload, &renamed) {
         Ok(body) => body,
@@ -173,8 +177,15 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
             ))));
         }
     };
+    let placement = match configuration.protocol {
+        Protocol::Kafka => Placement::new(&delivery.data_type, delivery.order_id, &payload),
+        _ => Placement::default(),
+    };
     let message = Box::new(Message {
         id: id.clone(),
+        created_at: delivery.created_at,
+        priority: delivery.priority,
+        placement,
         kind: delivery.data_type,
         body,
         configuration,

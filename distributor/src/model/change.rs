@@ -131,6 +131,7 @@ pub(crate) fn masked_address(channel: Channel, address: &str) -> String {
 fn masked_as(channel: Channel) -> Protocol {
     match channel {
         Channel::SlackIntegration => Protocol::Slack,
+        Channel::MobilePush => Protocol::MobilePush,
         Channel::Email | Channel::ApiWebhook | Channel::Sftp | Channel::DashboardNotification => Protocol::Rest,
     }
 }

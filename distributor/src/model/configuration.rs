@@ -48,6 +48,7 @@ pub(crate) struct Configuration {
     /// For SFTP.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) host_key: Option<String>,
+    /// Also for Kafka and JDBC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) password: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

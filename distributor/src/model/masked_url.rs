@@ -1,7 +1,7 @@
 //! Hides the secrets in a URL, and puts them back into a URL that a user has edited around the masks.
 //!
 //! Any login, query value or fragment counts as a secret, because nothing tells a token from another value. The path does
-//! only for chat services, whose URL is all that a sender needs.
+//! only for chat and push services, whose URL is all that a sender needs.
 
 use distributor_api::destination::Protocol;
 use distributor_api::secret::MASK;
@@ -23,6 +23,10 @@ fn parse(address: &str) -> Option<Url> {
 
 /// The address as responses show it. One without secrets keeps its spelling.
 pub(crate) fn mask(address: &str, protocol: Protocol) -> String {
+    // Their validation accepts only known options, and no password.
+    if matches!(protocol, Protocol::Kafka | Protocol::Jdbc) {
+        return address.to_owned();
+    }
     let Some(url) = parse(address) else {
         // In a URL that cannot be parsed, the secret could be anywhere.
         return if address.contains("://") { MASK } else { address }.to_owned();
@@ -62,9 +66,9 @@ fn has_secret_path(url: &Url, protocol: Protocol) -> bool {
         subdomain.is_some_and(|subdomain| subdomain.is_empty() || subdomain.ends_with('.'))
     };
     match protocol {
-        Protocol::Slack => true,
+        Protocol::Slack | Protocol::MobilePush => true,
         Protocol::Rest => SECRET_PATH_DOMAINS.iter().any(is_below),
-        Protocol::Email | Protocol::Amqp | Protocol::S3 | Protocol::Sftp => false,
+        Protocol::Email | Protocol::Amqp | Protocol::S3 | Protocol::Sftp | Protocol::Kafka | Protocol::Jdbc => false,
     }
 }
 
@@ -75,6 +79,7 @@ fn name_of(parameter: &str) -> Option<&str> {
 
 /// Whether both are URLs with the same scheme, host and port.
 pub(crate) fn is_same_server(one: &str, other: &str) -> bool {
+    let parse = |address: &str| parse(address.strip_prefix("jdbc:").unwrap_or(address));
     parse(one).zip(parse(other)).is_some_and(|(one, other)| {
         (one.scheme(), one.host(), one.port_or_known_default())
             == (other.scheme(), other.host(), other.port_or_known_default())

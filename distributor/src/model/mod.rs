@@ -33,6 +33,7 @@ pub(crate) mod order_step;
 pub(crate) mod ownership;
 pub(crate) mod page;
 pub(crate) mod period;
+pub(crate) mod placement;
 pub(crate) mod report;
 pub(crate) mod rule;
 pub(crate) mod schedule;

@@ -204,6 +204,7 @@ pub(crate) fn address(spec: &Subscription, channel: Channel) -> Result<Option<Ch
         Channel::Email => Some(Protocol::Email),
         Channel::ApiWebhook => Some(Protocol::Rest),
         Channel::SlackIntegration => Some(Protocol::Slack),
+        Channel::MobilePush => Some(Protocol::MobilePush),
         Channel::Sftp => None,
         Channel::DashboardNotification => return Ok(None),
     };

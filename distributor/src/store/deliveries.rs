@@ -86,6 +86,8 @@ pub(crate) struct Outgoing {
     #[serde(with = "null_as_default")]
     pub(crate) is_test: bool,
     pub(crate) data_type: String,
+    pub(crate) priority: Priority,
+    pub(crate) order_id: Option<String>,
     pub(crate) created_at: Timestamp,
     pub(crate) sequence: Option<u32>,
     pub(crate) max_retries: Option<i64>,
@@ -96,7 +98,8 @@ pub(crate) struct Outgoing {
 
 pub(crate) fn outgoing(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Outgoing>> {
     tx.query_opt(
-        "SELECT destination_id, target, d.creator, is_test, data_type, created_at, sequence, max_retries, chain, payload
+        "SELECT destination_id, target, d.creator, is_test, data_type, created_at, sequence, max_retries, chain, payload,
+             j.priority, order_id
          FROM distribution_deliveries AS d
          JOIN distribution_jobs AS j ON j.id = d.distribution_id
          JOIN distribution_payloads AS p ON p.distribution_id = j.id

@@ -18,6 +18,7 @@ mod lookup;
 pub(crate) mod messages;
 pub(crate) mod orders;
 pub(crate) mod privacy;
+pub(crate) mod receiver_table;
 pub(crate) mod retention;
 pub(crate) mod rules;
 pub(crate) mod secrets;

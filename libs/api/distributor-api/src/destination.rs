@@ -37,6 +37,12 @@ named_enum! {
         S3 = "S3",
         /// A file on a server.
         Sftp = "SFTP",
+        /// A record in a Kafka topic.
+        Kafka = "KAFKA",
+        /// A row in a PostgreSQL table.
+        Jdbc = "JDBC",
+        /// A notification through an ntfy server.
+        MobilePush = "MOBILE_PUSH",
     }
 }
 
@@ -151,7 +157,7 @@ pub struct ConfigurationChange {
     /// For SFTP: the server's public key, as OpenSSH writes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_key: Option<String>,
-    /// For SFTP.
+    /// For SFTP, Kafka and JDBC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
     /// For SFTP, instead of a password, in OpenSSH's format.

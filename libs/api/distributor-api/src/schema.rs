@@ -39,6 +39,9 @@ pub(crate) struct Url(
 /// - `AMQP`: `EXCHANGE/ROUTING_KEY`, or the name of a queue
 /// - `S3`: `https://SERVER/BUCKET/FOLDER`
 /// - `SFTP`: `sftp://USER@SERVER/FOLDER`
+/// - `KAFKA`: `kafkas://HOST:PORT/TOPIC`, or `kafka://…` without TLS
+/// - `JDBC`: `jdbc:postgresql://HOST/DATABASE?user=USER&table=TABLE` or `postgres://USER@HOST/DATABASE?table=TABLE`
+/// - `MOBILE_PUSH`: `https://SERVER/TOPIC` of ntfy
 ///
 /// `http` and internal addresses work only where the settings allow them.
 #[derive(JsonSchema)]

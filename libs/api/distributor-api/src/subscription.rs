@@ -63,6 +63,7 @@ named_enum! {
         SlackIntegration = "SLACK_INTEGRATION",
         Sftp = "SFTP",
         DashboardNotification = "DASHBOARD_NOTIFICATION",
+        MobilePush = "MOBILE_PUSH",
     }
 }
 
