@@ -407,6 +407,8 @@ services:
       <<: [*common, *inner_door]
       DB_FILE: /data/workflow.db
       SERVICES: ${SERVICES:-gateway=http://lb:8080,distributor=http://distributor:8300/api/v1,workflow=http://workflow:8400/api/v1}
+      SECRETS_KEY_FILE: /data/workflow.key # created and needed only with ENCRYPT_PAYLOADS
+      ENCRYPT_PAYLOADS:
       KEEP_DAYS:
       KEEP_MAX_GB:
       DATABASE_URL:

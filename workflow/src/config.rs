@@ -57,6 +57,15 @@ pub struct Config {
     #[arg(long, env = "KEEP_MAX_GB", default_value_t = 10.0, value_name = "GB", value_parser = positive)]
     pub keep_max_gb: f64,
 
+    /// Encrypt documents, inputs, requests, results and events before they are stored (1 or 0); older rows stay readable either way
+    #[arg(long, env = "ENCRYPT_PAYLOADS", default_value = "0", default_missing_value = "1", num_args = 0..=1, require_equals = true,
+        action = ArgAction::Set, value_parser = switch, value_name = "1|0")]
+    pub encrypt_payloads: bool,
+
+    /// File with the key for that; needed once ENCRYPT_PAYLOADS has been on, and created then if it is missing. Several workflow services need the same one
+    #[arg(long, env = "SECRETS_KEY_FILE", value_name = "FILE")]
+    pub secrets_key_file: Option<PathBuf>,
+
     /// PEM file with more certificate authorities to trust, for services and for the PostgreSQL server
     #[arg(long, env = "CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
@@ -135,6 +144,14 @@ impl Program for Config {
 
     fn validate(&self) -> Result<(), SettingError> {
         self.database()?;
+        if self.encrypt_payloads && self.secrets_key_file.is_none() {
+            return Err(SettingError::refused(
+                "ENCRYPT_PAYLOADS (--encrypt-payloads)",
+                "1",
+                &"there is no key",
+                "SECRETS_KEY_FILE (--secrets-key-file) to name the file for it",
+            ));
+        }
         self.services().map(drop)
     }
 }

@@ -13,6 +13,7 @@
 //! - `engine`: applies the rules to stored workflows, within one transaction
 //! - `client`: requests to services; `callbacks`: the tokens with which they report results later
 //! - `api`: the routes, with the types of `workflow_api`; `worker`: runs the jobs; `retention`: deletes what is old
+//! - `key_file`, `sealed_jobs`: the key of `ENCRYPT_PAYLOADS`, and the jobs that are encrypted with it
 
 mod api;
 mod callbacks;
@@ -22,10 +23,12 @@ mod config;
 mod crashes;
 mod database;
 mod engine;
+mod key_file;
 mod metrics;
 mod model;
 mod retention;
 mod run;
+mod sealed_jobs;
 mod store;
 mod worker;
 

@@ -17,9 +17,11 @@ use crate::callbacks::CallbackTokens;
 use crate::client::ServiceClient;
 use crate::config::{self, Config};
 use crate::engine::Engine;
+use crate::key_file;
 use crate::metrics::WorkflowMetrics;
 use crate::model::size::{DOCUMENT_MAX, INPUT_MAX};
 use crate::retention::WorkflowRetention;
+use crate::sealed_jobs::SealedJobs;
 use crate::store::MIGRATIONS;
 use crate::worker::Worker;
 
@@ -58,8 +60,10 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let Some(runtime) = Runtime::start(settings, &access, listener, shutdown).await? else {
         return Ok(());
     };
+    let key_path = config.secrets_key_file.as_deref();
+    let vault = key_file::open(key_path, &runtime.store.db, config.encrypt_payloads).await?;
     let metrics = Arc::new(WorkflowMetrics::new(&runtime.metrics));
-    let engine = Arc::new(Engine::new(Arc::clone(&configured), Arc::clone(&metrics)));
+    let engine = Arc::new(Engine::new(Arc::clone(&configured), Arc::clone(&metrics), vault));
     let client = ServiceClient::new(runtime.store.db.clone(), http, &access, configured);
     let tokens = CallbackTokens::open(&runtime.store.db).await?;
 
@@ -69,7 +73,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         tokens: tokens.clone(),
         clock: runtime.clock.clone(),
     };
-    runtime.spawn_worker("calls", worker, PLACES);
+    runtime.spawn_worker("calls", SealedJobs(worker), PLACES);
     let keep = Duration::from_hours(24) * config.keep_days;
     runtime.spawn_retention(WorkflowRetention { keep, metrics });
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::{Clock, Timestamp};
-use db::Transaction;
+use db::{DbError, Transaction};
 use expr::Json;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use jobs::queue::{self, settle, settle_with_lane};
@@ -78,7 +78,8 @@ impl TaskHandler for Worker {
         let (workflow, event) = match task {
             Task::Call(call) => return self.record_call(tx, job, call, attempt, now),
             Task::Notify(_) => {
-                let (outcome, health) = (notify_outcome(job, &attempt.result), lane_health(&attempt.result));
+                let outcome = self.seal_error(notify_outcome(job, &attempt.result))?;
+                let health = lane_health(&attempt.result);
                 return Ok((settle_with_lane(tx, job, &outcome, health, now)?, Next::default()));
             }
             Task::Start(task) => {
@@ -87,8 +88,8 @@ impl TaskHandler for Worker {
                 return Ok((settled, Next::default()));
             }
             Task::Arrival(arrival) => {
-                let event = store::events::find(tx, &arrival.owner, &arrival.name, &arrival.event)?;
-                let data = event.map(|event| event.data.0).unwrap_or_default();
+                let event = store::events::find(tx, &self.engine.vault, &arrival.owner, &arrival.name, &arrival.event)?;
+                let data = event.map(|event| event.data).unwrap_or_default();
                 (&arrival.workflow, Event::Arrived(arrival.job, data))
             }
             Task::Timer(timer) | Task::Deadline(timer) => {
@@ -215,7 +216,8 @@ impl Worker {
             interrupted_at: job.interrupted_at(),
         };
         let decision = decide(&workflow.definition, state, &call.plan, history, result, now);
-        let settled = settle_with_lane(tx, job, &call_outcome(decision.next), lane_health(result), now)?;
+        let outcome = self.seal_error(call_outcome(decision.next))?;
+        let settled = settle_with_lane(tx, job, &outcome, lane_health(result), now)?;
         if let Some(at) = decision.expires_at {
             queue::set_expiry(tx, &job.id, at)?;
         }
@@ -236,6 +238,16 @@ impl Worker {
             events.insert(0, Event::StepWarned(key.step, warning));
         }
         Ok((settled, workflow.apply_events(tx, events, now)?.next))
+    }
+
+    /// The error is stored with the job, and may quote a response.
+    fn seal_error(&self, mut outcome: Outcome) -> Result<Outcome, DbError> {
+        if let Outcome::Unavailable { error, .. } | Outcome::Failed { error, .. } | Outcome::Dead { error } =
+            &mut outcome
+        {
+            *error = self.engine.vault.seal_payload(std::mem::take(error))?.into_column();
+        }
+        Ok(outcome)
     }
 
     /// Settles a job, and applies an event to its workflow unless that has been deleted.

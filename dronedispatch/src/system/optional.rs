@@ -50,9 +50,16 @@ impl Services<'_> {
         };
         let mut services = vec![format!("gateway={}", self.lb_url), format!("workflow={own}/api/v1")];
         services.extend(distributor.map(|url| format!("distributor={url}/api/v1")));
-        let file = args.data_dir.join("workflow.db").into_os_string();
-        let mut config: workflow::Config =
-            settings("workflow", [("--db-file", file), ("--kv-url", self.kv_url.into())])?;
+        let file = |name: &str| args.data_dir.join(name).into_os_string();
+        let mut config: workflow::Config = settings(
+            "workflow",
+            [
+                ("--db-file", file("workflow.db")),
+                ("--kv-url", self.kv_url.into()),
+                // One key for both services, so that there is one file to back up.
+                ("--secrets-key-file", file("distributor.key")),
+            ],
+        )?;
         // Services that the user configured take precedence, because the first entry for a name wins.
         config.services.extend(services);
         config.door = door(args, None);

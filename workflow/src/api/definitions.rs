@@ -18,7 +18,7 @@ pub(super) async fn add(
 ) -> Result<(StatusCode, Json<AddedDefinition>), ApiError> {
     let definition = Definition::new(&document)?;
     app.write(move |engine, tx, now| {
-        let existing = definitions::add(tx, &owner, &definition, &document, now)?;
+        let existing = definitions::add(tx, &engine.vault, &owner, &definition, &document, now)?;
         let added = AddedDefinition {
             id: definition.id.clone(),
             version: definition.version.clone(),
@@ -39,8 +39,8 @@ pub(super) async fn versions(
     Owner(owner): Owner,
     Path(id): Path<DefinitionId>,
 ) -> JsonResult<VersionList> {
-    app.read(move |_, tx| {
-        let mut versions = store::definitions::versions(tx, &owner, &id)?;
+    app.read(move |engine, tx| {
+        let mut versions = store::definitions::versions(tx, &engine.vault, &owner, &id)?;
         if versions.is_empty() {
             return Err(Error::not_found(format!("no workflow {id:?}")));
         }

@@ -26,13 +26,13 @@ pub(super) async fn receive(
     let cause = Chain::from_headers(&headers)?;
     let event = read_event(body, &headers, &warnings)?;
     let id = event.id.clone();
-    let differs = app.write(move |_, tx, now| {
-        if events::publish(tx, &owner, &event, now)? {
-            events::trigger(tx, &owner, &event, &cause, false, now)?;
+    let differs = app.write(move |engine, tx, now| {
+        if events::publish(tx, &engine.vault, &owner, &event, now)? {
+            events::trigger(tx, &engine.vault, &owner, &event, &cause, false, now)?;
             return Ok(false);
         }
-        let earlier = store::events::find(tx, &owner, &event.name, &event.id)?;
-        Ok(earlier.is_some_and(|earlier| earlier.key != event.key || earlier.data.0 != event.data))
+        let earlier = store::events::find(tx, &engine.vault, &owner, &event.name, &event.id)?;
+        Ok(earlier.is_some_and(|earlier| earlier.key != event.key || earlier.data != event.data))
     });
     if differs.await? {
         warnings.add(format!(

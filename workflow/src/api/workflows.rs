@@ -115,7 +115,7 @@ pub(super) async fn status(
         let (row, definition) = load(engine, tx, &owner, &id)?;
         Ok(Json(StatusResponse {
             workflow: progress(tx, &row, &definition)?,
-            steps: steps(&definition, row.state.0.steps),
+            steps: steps(&definition, row.state.steps),
         }))
     })
     .await
@@ -126,11 +126,11 @@ pub(super) async fn details(app: AppState, Owner(owner): Owner, Path(id): Path<W
         let (row, definition) = load(engine, tx, &owner, &id)?;
         Ok(Json(Details {
             workflow: progress(tx, &row, &definition)?,
-            steps: steps(&definition, row.state.0.steps),
-            document: store::definitions::document(tx, &row.document_hash)?.unwrap_or_default(),
+            steps: steps(&definition, row.state.steps),
+            document: store::definitions::document(tx, &engine.vault, &row.document_hash)?.unwrap_or_default(),
             warnings: definition.warnings.clone(),
-            input: row.state.0.input,
-            log: store::workflows::log(tx, &id)?,
+            input: row.state.input,
+            log: store::workflows::log(tx, &engine.vault, &id)?,
         }))
     })
     .await
@@ -143,7 +143,7 @@ pub(super) fn load(
     owner: &TenantId,
     id: &WorkflowId,
 ) -> Result<(WorkflowRow, Arc<Definition>)> {
-    let row = store::workflows::find(tx, owner, id)?.ok_or_else(|| no_workflow(id))?;
+    let row = store::workflows::find(tx, &engine.vault, owner, id)?.ok_or_else(|| no_workflow(id))?;
     let definition = engine.definition(tx, &row.document_hash)?;
     Ok((row, definition))
 }

@@ -107,7 +107,7 @@ pub(crate) fn relink(tx: &mut dyn Transaction, row: &mut WorkflowRow, cause: &Ch
         workflow: &row.state.id,
         definition: &row.definition_id,
     };
-    row.state.0.chain = link.admit_or_reject(tx, now)?;
+    row.state.chain = link.admit_or_reject(tx, now)?;
     Ok(())
 }
 
@@ -135,10 +135,9 @@ mod tests {
                     let request = StartRequest::new((&document).into(), format!("{round}.{number}"), cause)?;
                     match start::requested(&engine, tx, &owner, &request, Timestamp::EPOCH + period * round) {
                         Ok((started, _)) => chains.push(
-                            workflows::find(tx, &owner, &started.workflow_id)?
+                            workflows::find(tx, &engine.vault, &owner, &started.workflow_id)?
                                 .unwrap()
                                 .state
-                                .0
                                 .chain,
                         ),
                         Err(error) => assert_eq!(error.field(), Some("chain"), "{error}"),

@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use db::{DbError, Transaction};
+use db_service::vault::Vault;
 use error::Result;
 use lru::LruCache;
 
@@ -19,16 +20,18 @@ const CACHE_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
 pub(crate) struct Engine {
     pub(crate) configured: Arc<ConfiguredServices>,
     pub(crate) metrics: Arc<WorkflowMetrics>,
+    pub(crate) vault: Vault,
     /// Parsed documents by hash.
     cache: Mutex<LruCache<String, Arc<Definition>>>,
 }
 
 impl Engine {
-    pub(crate) fn new(configured: Arc<ConfiguredServices>, metrics: Arc<WorkflowMetrics>) -> Self {
+    pub(crate) fn new(configured: Arc<ConfiguredServices>, metrics: Arc<WorkflowMetrics>, vault: Vault) -> Self {
         let cache = Mutex::new(LruCache::new(CACHE_MAX));
         Self {
             configured,
             metrics,
+            vault,
             cache,
         }
     }
@@ -36,7 +39,7 @@ impl Engine {
     #[cfg(test)]
     pub(crate) fn for_tests() -> Self {
         let metrics = WorkflowMetrics::new(&service::metrics::Metrics::new("test"));
-        Self::new(Arc::default(), Arc::new(metrics))
+        Self::new(Arc::default(), Arc::new(metrics), Vault::default())
     }
 
     /// The document with this hash.
@@ -45,7 +48,7 @@ impl Engine {
         if let Some(definition) = cache().get(hash) {
             return Ok(Arc::clone(definition));
         }
-        let document = store::definitions::document(tx, hash)?;
+        let document = store::definitions::document(tx, &self.vault, hash)?;
         let document = document.ok_or_else(|| DbError::Unexpected("a document is missing".to_owned()))?;
         let definition = Arc::new(Definition::stored(&document)?);
         cache().put(hash.to_owned(), Arc::clone(&definition));

@@ -6,6 +6,7 @@ use api_common::TenantId;
 use api_common::checks::hash_of;
 use clock::Timestamp;
 use db::Transaction;
+use db_service::vault::Vault;
 use error::{Error, Result};
 use expr::Json;
 use workflow_api::{DefinitionId, DefinitionStatus};
@@ -18,12 +19,13 @@ use crate::store::definitions::VersionRow;
 /// Stores a version, and returns it if it existed already. Another document under the same version is a conflict.
 pub(crate) fn add(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     definition: &Definition,
     document: &Json,
     now: Timestamp,
 ) -> Result<Option<VersionRow>> {
-    let hash = store::definitions::put_document(tx, document, now)?;
+    let hash = store::definitions::put_document(tx, vault, document, now)?;
     if store::definitions::insert(tx, owner, definition, &hash, now)? {
         return Ok(None);
     }

@@ -8,6 +8,7 @@ use api_common::TenantId;
 use api_common::chain::Chain;
 use clock::Timestamp;
 use db::{DbError, Json, Transaction};
+use db_service::vault::Vault;
 
 use crate::model::external::ExternalEvent;
 use crate::model::start_request::StartPlan;
@@ -21,16 +22,17 @@ const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
 /// Consumes the oldest matching event since a time, and returns its data. If there is none, registers the wait.
 pub(super) fn begin_wait(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     wait: &NewWait<'_>,
     since: Timestamp,
 ) -> Result<Option<expr::Json>, DbError> {
     events::lock_name(tx, wait.owner, wait.name, Some(wait.key).filter(|key| !key.is_empty()))?;
-    let Some(event) = events::oldest_match(tx, wait, since - CLOCK_SKEW_MAX)? else {
+    let Some(event) = events::oldest_match(tx, vault, wait, since - CLOCK_SKEW_MAX)? else {
         events::insert_wait(tx, wait)?;
         return Ok(None);
     };
     events::consume(tx, wait.workflow_id, wait.name, &event.id)?;
-    Ok(Some(event.data.0))
+    Ok(Some(event.data))
 }
 
 /// Ends a step's wait. An event that was on its way to the step is released, so that a retry finds it.
@@ -45,12 +47,13 @@ pub(super) fn end_wait(tx: &mut dyn Transaction, job_id: &str) -> Result<(), DbE
 /// Stores an event once. Each step that waits for it gets it in a job of its own. False if it was stored before.
 pub(crate) fn publish(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     event: &ExternalEvent,
     now: Timestamp,
 ) -> Result<bool, DbError> {
     events::lock_name(tx, owner, &event.name, Some(&event.key))?;
-    if !events::insert(tx, owner, event, now)? {
+    if !events::insert(tx, vault, owner, event, now)? {
         return Ok(false);
     }
     for wait in events::waits_for(tx, owner, event)? {
@@ -65,7 +68,7 @@ pub(crate) fn publish(
                 event: event.id.clone(),
             };
             // The same id replaces the step's timeout.
-            Task::Arrival(Json(arrival)).enqueue(tx, &wait.job_id, now)?;
+            Task::Arrival(Json(arrival)).enqueue(tx, vault, &wait.job_id, now)?;
         }
     }
     Ok(true)
@@ -74,6 +77,7 @@ pub(crate) fn publish(
 /// Enqueues a start for each definition that an event triggers. `follows`: the event is the end of a workflow.
 pub(crate) fn trigger(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     event: &ExternalEvent,
     cause: &Chain,
@@ -98,7 +102,7 @@ pub(crate) fn trigger(
             plan,
             triggered_at: Some(now),
         };
-        Task::Start(Json(start)).enqueue(tx, &job_id, now)?;
+        Task::Start(Json(start)).enqueue(tx, vault, &job_id, now)?;
     }
     Ok(())
 }

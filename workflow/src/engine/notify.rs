@@ -2,6 +2,7 @@
 
 use clock::Timestamp;
 use db::Transaction;
+use db_service::vault::Vault;
 use error::{Error, Result};
 use expr::Json;
 use workflow_api::events::Notification;
@@ -58,12 +59,13 @@ impl Snapshot {
 /// Enqueues the notifications about what has changed since `before`. True if there are any.
 pub(super) fn notify(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     workflow: &WorkflowRow,
     definition: &Definition,
     before: &Snapshot,
     now: Timestamp,
 ) -> Result<bool> {
-    let (owner, state) = (&workflow.owner, &workflow.state.0);
+    let (owner, state) = (&workflow.owner, &workflow.state);
     let changes = before.changes(definition, state);
     let has_changes = !changes.is_empty();
     for (index, (name, step)) in changes.into_iter().enumerate() {
@@ -81,7 +83,7 @@ pub(super) fn notify(
             message: submission(&name, data.clone()),
             chain: state.chain.clone(),
         };
-        Task::Notify(db::Json(task)).enqueue(tx, &id, now)?;
+        Task::Notify(db::Json(task)).enqueue(tx, vault, &id, now)?;
         if step.is_none() {
             let event = ExternalEvent {
                 id: id.into(),
@@ -89,8 +91,8 @@ pub(super) fn notify(
                 key: state.id.to_string(),
                 data,
             };
-            if events::publish(tx, owner, &event, now)? && !state.follows {
-                events::trigger(tx, owner, &event, &state.chain, true, now)?;
+            if events::publish(tx, vault, owner, &event, now)? && !state.follows {
+                events::trigger(tx, vault, owner, &event, &state.chain, true, now)?;
             }
         }
     }

@@ -36,7 +36,7 @@ pub(crate) fn requested(
 ) -> Result<(Started, bool)> {
     let (version, document_hash, mut warnings) = match &request.target {
         Target::Inline { document, definition } => {
-            let hash = store::definitions::put_document(tx, document, now)?;
+            let hash = store::definitions::put_document(tx, &engine.vault, document, now)?;
             let warnings = definitions::warnings(engine, tx, owner, definition, None, now)?;
             (definition.version.clone(), hash, warnings)
         }
@@ -67,7 +67,7 @@ pub(crate) fn requested(
     let mut state = new_state(&plan, &definition);
     let workflow_id = state.id.clone();
     state.chain = link(owner, &plan, &state).admit_or_reject(tx, now)?;
-    let row = workflows::insert(tx, owner, &plan, state, now)?;
+    let row = workflows::insert(tx, &engine.vault, owner, &plan, state, now)?;
     let status = LockedWorkflow::new(engine, row, definition)
         .apply_events(tx, [Event::Started], now)?
         .status;
@@ -119,7 +119,7 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
         Err(limit) => return fail_triggered(engine, tx, task, &limit.report(&plan.cause, &plan.definition_id), now),
     };
     state.triggered_at = task.triggered_at;
-    let row = insert_triggered(tx, task, state, now)?;
+    let row = insert_triggered(engine, tx, task, state, now)?;
     let events = [Event::Started]
         .into_iter()
         .chain(warnings.into_iter().map(Event::Warned));
@@ -143,12 +143,18 @@ pub(crate) fn fail_triggered(
     (state.status, state.reason) = (WorkflowStatus::Failed, Some(format!("it was not run: {reason}")));
     (state.started_at, state.ended_at) = (now, Some(now));
     engine.metrics.count_end(tx, &state, now);
-    insert_triggered(tx, task, state, now).map(drop)
+    insert_triggered(engine, tx, task, state, now).map(drop)
 }
 
 /// Stores a triggered workflow. It has consumed its trigger, so a step that waits for the same name gets the next event.
-fn insert_triggered(tx: &mut dyn Transaction, task: &StartTask, state: State, now: Timestamp) -> Result<WorkflowRow> {
-    let row = workflows::insert(tx, &task.owner, &task.plan, state, now)?;
+fn insert_triggered(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    task: &StartTask,
+    state: State,
+    now: Timestamp,
+) -> Result<WorkflowRow> {
+    let row = workflows::insert(tx, &engine.vault, &task.owner, &task.plan, state, now)?;
     let field = |name: &str| task.plan.input[name].as_str().unwrap_or_default();
     store::events::consume(tx, &row.state.id, field("event"), field("id"))?;
     Ok(row)

@@ -55,7 +55,7 @@ impl<'a> LockedWorkflow<'a> {
 
     /// Loads and locks a workflow of any owner.
     pub(crate) fn lock(engine: &'a Engine, tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<Self>> {
-        let Some(row) = workflows::lock(tx, id)? else {
+        let Some(row) = workflows::lock(tx, &engine.vault, id)? else {
             return Ok(None);
         };
         let definition = engine.definition(tx, &row.document_hash)?;
@@ -76,7 +76,7 @@ impl<'a> LockedWorkflow<'a> {
         let mut events: VecDeque<Event> = events.into_iter().collect();
         while let Some(event) = events.pop_front() {
             let line = Line::about(&event);
-            let commands = apply(&self.definition, &mut self.row.state.0, event, now)?;
+            let commands = apply(&self.definition, &mut self.row.state, event, now)?;
             self.log(tx, line, now)?;
             for command in commands {
                 events.extend(self.execute(tx, command, now)?);
@@ -86,8 +86,9 @@ impl<'a> LockedWorkflow<'a> {
         if self.row.state.ended_steps() != ended_steps || status != before.status {
             self.row.progressed_at = now;
         }
-        workflows::update(tx, &self.row, self.row.state.is_waiting(&self.definition))?;
-        self.next.has_others |= notify(tx, &self.row, &self.definition, &before, now)?;
+        let vault = &self.engine.vault;
+        workflows::update(tx, vault, &self.row, self.row.state.is_waiting(&self.definition))?;
+        self.next.has_others |= notify(tx, vault, &self.row, &self.definition, &before, now)?;
         self.engine.metrics.count_end(tx, &self.row.state, now);
         Ok(Transition {
             status,
@@ -103,7 +104,7 @@ impl<'a> LockedWorkflow<'a> {
                 at: now,
                 event,
                 step: step.map(|step| &self.definition.steps[step].id),
-                details,
+                details: details.map(|text| self.engine.vault.seal_payload(text)).transpose()?,
             };
             workflows::append_log(tx, &entry)?;
         }
@@ -119,7 +120,7 @@ impl<'a> LockedWorkflow<'a> {
         command: Command,
         now: Timestamp,
     ) -> Result<Option<Event>, DbError> {
-        let (owner, state) = (&self.row.owner, &self.row.state);
+        let (owner, state, vault) = (&self.row.owner, &self.row.state, &self.engine.vault);
         let id_of = |job: JobKey| job.id(&state.id, &self.definition);
         let deadline_id = || format!("{}.deadline", state.id);
         let timer = |job| {
@@ -137,7 +138,7 @@ impl<'a> LockedWorkflow<'a> {
                     plan,
                     chain: state.chain.clone(),
                 };
-                Task::Call(Json(call)).enqueue(tx, &job_id, now)?;
+                Task::Call(Json(call)).enqueue(tx, vault, &job_id, now)?;
                 self.next.has_others |= self.next.id.is_some();
                 self.next.id.get_or_insert(job_id);
             }
@@ -147,11 +148,11 @@ impl<'a> LockedWorkflow<'a> {
             }
             Command::Withdraw(job) => return Ok(queue::cancel(tx, &id_of(job))?.then_some(Event::Withdrawn(job))),
             Command::SetTimer(job, at) => {
-                Task::Timer(timer(Some(job))).enqueue(tx, &id_of(job), at)?;
+                Task::Timer(timer(Some(job))).enqueue(tx, vault, &id_of(job), at)?;
                 self.next.has_others = true;
             }
             Command::SetDeadline(at) => {
-                Task::Deadline(timer(None)).enqueue(tx, &deadline_id(), at)?;
+                Task::Deadline(timer(None)).enqueue(tx, vault, &deadline_id(), at)?;
                 self.next.has_others = true;
             }
             Command::ClearDeadline => _ = queue::delete(tx, &deadline_id())?,
@@ -172,7 +173,7 @@ impl<'a> LockedWorkflow<'a> {
                     name: &name,
                     key: &key.unwrap_or_default(),
                 };
-                return Ok(events::begin_wait(tx, &wait, since)?.map(|data| Event::Arrived(job, data)));
+                return Ok(events::begin_wait(tx, vault, &wait, since)?.map(|data| Event::Arrived(job, data)));
             }
         }
         Ok(None)

@@ -4,6 +4,7 @@ use api_common::TenantId;
 use api_common::checks::hash_of;
 use clock::Timestamp;
 use db::{DbError, Transaction, params, select};
+use db_service::vault::{StoredJson, Vault};
 use expr::Json;
 use serde::{Deserialize, Serialize};
 use workflow_api::definitions::DefinitionVersion;
@@ -45,19 +46,24 @@ impl VersionRow {
 }
 
 /// Stores a document once, and returns its hash.
-pub(crate) fn put_document(tx: &mut dyn Transaction, document: &Json, now: Timestamp) -> Result<String, DbError> {
+pub(crate) fn put_document(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    document: &Json,
+    now: Timestamp,
+) -> Result<String, DbError> {
     let hash = hash_of(document);
     tx.execute(
         "INSERT INTO workflow_documents (hash, document, used_at) VALUES ($1, $2, $3)
          ON CONFLICT (hash) DO UPDATE SET used_at = excluded.used_at",
-        params![hash, db::Json(document), now],
+        params![hash, vault.seal_json(document)?, now],
     )?;
     Ok(hash)
 }
 
-pub(crate) fn document(tx: &mut dyn Transaction, hash: &str) -> Result<Option<Json>, DbError> {
+pub(crate) fn document(tx: &mut dyn Transaction, vault: &Vault, hash: &str) -> Result<Option<Json>, DbError> {
     let found = tx.query_opt("SELECT document FROM workflow_documents WHERE hash = $1", params![hash])?;
-    Ok(found.map(|db::Json(document)| document))
+    found.map(|document| vault.open_json(document)).transpose()
 }
 
 /// Stores an active version. False if the version exists.
@@ -130,12 +136,13 @@ pub(crate) fn list(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec<Def
 /// The versions of one definition with their documents, newest first.
 pub(crate) fn versions(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     id: &DefinitionId,
 ) -> Result<Vec<DefinitionVersion>, DbError> {
     #[derive(Deserialize)]
     struct DocumentRow {
-        document: db::Json<Json>,
+        document: StoredJson<Json>,
     }
     let sql = select!(
         VersionRow,
@@ -146,7 +153,7 @@ pub(crate) fn versions(
     let versions = rows.iter().map(|row| {
         Ok(row
             .parse::<VersionRow>()?
-            .with_document(row.parse::<DocumentRow>()?.document.0))
+            .with_document(vault.open_json(row.parse::<DocumentRow>()?.document)?))
     });
     versions.collect()
 }

@@ -3,6 +3,7 @@
 use api_common::TenantId;
 use clock::Timestamp;
 use db::{DbError, Json, Transaction, params, select};
+use db_service::vault::{StoredJson, Vault};
 use serde::{Deserialize, Serialize};
 use workflow_api::{EventId, WorkflowId};
 
@@ -13,10 +14,20 @@ use crate::model::external::{END_PREFIX, ExternalEvent};
 const END_LOCKS: u8 = 16;
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct EventRow {
+pub(crate) struct EventRow<D = expr::Json> {
     pub(crate) id: EventId,
     pub(crate) key: String,
-    pub(crate) data: Json<expr::Json>,
+    pub(crate) data: D,
+}
+
+type StoredEvent = EventRow<StoredJson<expr::Json>>;
+
+impl StoredEvent {
+    fn open(self, vault: &Vault) -> Result<EventRow, DbError> {
+        let Self { id, key, data } = self;
+        let data = vault.open_json(data)?;
+        Ok(EventRow { id, key, data })
+    }
 }
 
 /// A step that waits for an event.
@@ -67,6 +78,7 @@ pub(crate) fn lock_name(
 /// False if an event with this name and id exists.
 pub(crate) fn insert(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     event: &ExternalEvent,
     now: Timestamp,
@@ -74,24 +86,34 @@ pub(crate) fn insert(
     let stored = tx.execute(
         "INSERT INTO events (id, owner, name, key, data, created_at) VALUES ($1, $2, $3, $4, $5, $6)
          ON CONFLICT (owner, name, id) DO NOTHING",
-        params![event.id, owner, event.name, event.key, Json(&event.data), now],
+        params![
+            event.id,
+            owner,
+            event.name,
+            event.key,
+            vault.seal_json(&event.data)?,
+            now
+        ],
     )?;
     Ok(stored > 0)
 }
 
 pub(crate) fn find(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     name: &str,
     id: &EventId,
 ) -> Result<Option<EventRow>, DbError> {
-    let sql = select!(EventRow, "FROM events WHERE owner = $1 AND name = $2 AND id = $3");
-    tx.query_opt(sql, params![owner, name, id])
+    let sql = select!(StoredEvent, "FROM events WHERE owner = $1 AND name = $2 AND id = $3");
+    let found = tx.query_opt::<StoredEvent>(sql, params![owner, name, id])?;
+    found.map(|event| event.open(vault)).transpose()
 }
 
 /// The oldest event since a time that matches a wait, and that its workflow has not consumed.
 pub(crate) fn oldest_match(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     wait: &NewWait<'_>,
     since: Timestamp,
 ) -> Result<Option<EventRow>, DbError> {
@@ -100,11 +122,12 @@ pub(crate) fn oldest_match(
          ORDER BY created_at, id LIMIT 1";
     // An `OR` of the two would not use the index of keys.
     let sql = if wait.key.is_empty() {
-        select!(EventRow, "FROM events WHERE $3 = '' {REST}")
+        select!(StoredEvent, "FROM events WHERE $3 = '' {REST}")
     } else {
-        select!(EventRow, "FROM events WHERE key = $3 {REST}")
+        select!(StoredEvent, "FROM events WHERE key = $3 {REST}")
     };
-    tx.query_opt(sql, params![wait.owner, wait.name, wait.key, since, wait.workflow_id])
+    let found = tx.query_opt::<StoredEvent>(sql, params![wait.owner, wait.name, wait.key, since, wait.workflow_id])?;
+    found.map(|event| event.open(vault)).transpose()
 }
 
 pub(crate) fn insert_wait(tx: &mut dyn Transaction, wait: &NewWait<'_>) -> Result<(), DbError> {

@@ -6,7 +6,9 @@ use api_common::TenantId;
 use api_common::chain::Chain;
 use clock::Timestamp;
 use db::{DbError, Json, Transaction, params};
-use jobs::{NEVER, NewTask, Priority};
+use db_service::vault::Vault;
+use jobs::queue::{self, NewJob};
+use jobs::{NEVER, Priority};
 use serde::{Deserialize, Serialize};
 use workflow_api::{EventId, WorkflowId};
 
@@ -90,27 +92,40 @@ pub(crate) fn call_lane(owner: &TenantId, service: &str) -> String {
 
 impl Task {
     /// Stores the job. That of a step or deadline replaces any job with the same id; a start is stored only once.
-    pub(crate) fn enqueue(&self, tx: &mut dyn Transaction, id: &str, due_at: Timestamp) -> Result<(), DbError> {
-        let job = |lane, priority, expires_at| NewTask {
+    pub(crate) fn enqueue(
+        &self,
+        tx: &mut dyn Transaction,
+        vault: &Vault,
+        id: &str,
+        due_at: Timestamp,
+    ) -> Result<(), DbError> {
+        let (kind, body) = db::to_variant(self)?;
+        let body = match self {
+            Self::Call(_) | Self::Start(_) | Self::Notify(_) => vault.seal_payload(body)?.into_column(),
+            // These hold only ids and names.
+            Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) => body,
+        };
+        let job = |lane, priority, expires_at: Timestamp| NewJob {
             id,
-            task: self,
+            kind,
+            body: &body,
             lane,
             priority,
-            due_at,
-            expires_at,
+            due_at: due_at.as_millis(),
+            expires_at: expires_at.as_millis(),
         };
         match self {
             Self::Call(call) => {
                 let lane = call_lane(&call.owner, &call.plan.request.service);
-                job(&lane, Priority::Normal, call.plan.expires_at).enqueue_again(tx)
+                queue::enqueue_again(tx, &job(&lane, Priority::Normal, call.plan.expires_at))
             }
             Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) => {
-                job("wake", Priority::Normal, NEVER).enqueue_again(tx)
+                queue::enqueue_again(tx, &job("wake", Priority::Normal, NEVER))
             }
-            Self::Start(_) => job("start", Priority::Normal, NEVER).enqueue_new(tx).map(drop),
+            Self::Start(_) => queue::enqueue_new(tx, &job("start", Priority::Normal, NEVER)).map(drop),
             Self::Notify(notify) => {
                 let lane = format!("tell/{}", notify.owner);
-                job(&lane, Priority::Low, due_at + NOTIFY_TIMEOUT).enqueue(tx)
+                queue::enqueue(tx, &job(&lane, Priority::Low, due_at + NOTIFY_TIMEOUT))
             }
         }
     }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{DbError, Json, Transaction, params, select, to_value};
+use db::{DbError, Transaction, params, select, to_value};
+use db_service::vault::{StoredJson, StoredPayload, Vault};
 use serde::{Deserialize, Serialize};
 use workflow_api::workflows::{ListQuery, LogEntry, LogEvent, WorkflowSummary};
 use workflow_api::{DefinitionId, StatusFilter, StepId, WorkflowId, WorkflowStatus};
@@ -18,14 +19,29 @@ pub(super) const STUCK_AFTER: Duration = Duration::from_mins(30);
 const LOG_MAX: usize = 1_000;
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct WorkflowRow {
+pub(crate) struct WorkflowRow<S = State> {
     pub(crate) owner: TenantId,
     pub(crate) definition_id: DefinitionId,
     pub(crate) document_hash: String,
-    pub(crate) state: Json<State>,
+    pub(crate) state: S,
     pub(crate) log_length: i64,
     /// When a step last ended, or the status changed.
     pub(crate) progressed_at: Timestamp,
+}
+
+type StoredWorkflow = WorkflowRow<StoredJson<State>>;
+
+impl StoredWorkflow {
+    fn open(self, vault: &Vault) -> Result<WorkflowRow, DbError> {
+        Ok(WorkflowRow {
+            owner: self.owner,
+            definition_id: self.definition_id,
+            document_hash: self.document_hash,
+            state: vault.open_json(self.state)?,
+            log_length: self.log_length,
+            progressed_at: self.progressed_at,
+        })
+    }
 }
 
 /// A workflow that was started under an idempotency key.
@@ -43,11 +59,12 @@ pub(crate) struct NewLogEntry<'a> {
     pub(crate) at: Timestamp,
     pub(crate) event: LogEvent,
     pub(crate) step: Option<&'a StepId>,
-    pub(crate) details: Option<String>,
+    pub(crate) details: Option<StoredPayload>,
 }
 
 pub(crate) fn insert(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     plan: &StartPlan,
     state: State,
@@ -69,7 +86,7 @@ pub(crate) fn insert(
         progressed_at: Timestamp,
         ended_at: Option<Timestamp>,
         log_length: i64,
-        state: Json<&'a State>,
+        state: StoredJson<State>,
     }
     let row = Row {
         id: &state.id,
@@ -86,21 +103,26 @@ pub(crate) fn insert(
         progressed_at: now,
         ended_at: state.ended_at,
         log_length: 0,
-        state: Json(&state),
+        state: vault.seal_json(&state)?,
     };
     tx.insert("workflows", &row)?;
     Ok(WorkflowRow {
         owner: owner.clone(),
         definition_id: plan.definition_id.clone(),
         document_hash: plan.document_hash.clone(),
-        state: Json(state),
+        state,
         log_length: 0,
         progressed_at: now,
     })
 }
 
 /// Writes the state, and the columns that are derived from it.
-pub(crate) fn update(tx: &mut dyn Transaction, workflow: &WorkflowRow, is_waiting: bool) -> Result<(), DbError> {
+pub(crate) fn update(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    workflow: &WorkflowRow,
+    is_waiting: bool,
+) -> Result<(), DbError> {
     #[derive(Serialize)]
     struct Row<'a> {
         id: &'a WorkflowId,
@@ -111,9 +133,9 @@ pub(crate) fn update(tx: &mut dyn Transaction, workflow: &WorkflowRow, is_waitin
         progressed_at: Timestamp,
         ended_at: Option<Timestamp>,
         log_length: i64,
-        state: Json<&'a State>,
+        state: StoredJson<State>,
     }
-    let state = &workflow.state.0;
+    let state = &workflow.state;
     let row = Row {
         id: &state.id,
         status: state.status,
@@ -123,25 +145,28 @@ pub(crate) fn update(tx: &mut dyn Transaction, workflow: &WorkflowRow, is_waitin
         progressed_at: workflow.progressed_at,
         ended_at: state.ended_at,
         log_length: workflow.log_length,
-        state: Json(state),
+        state: vault.seal_json(state)?,
     };
     tx.update("workflows", &["id"], &row)
 }
 
 /// Reads a workflow of any owner, and locks it until the commit.
-pub(crate) fn lock(tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<WorkflowRow>, DbError> {
-    tx.lock(select!(WorkflowRow, "FROM workflows WHERE id = $1"), params![id])
+pub(crate) fn lock(tx: &mut dyn Transaction, vault: &Vault, id: &WorkflowId) -> Result<Option<WorkflowRow>, DbError> {
+    let found = tx.lock::<StoredWorkflow>(select!(StoredWorkflow, "FROM workflows WHERE id = $1"), params![id])?;
+    found.map(|row| row.open(vault)).transpose()
 }
 
 pub(crate) fn find(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     owner: &TenantId,
     id: &WorkflowId,
 ) -> Result<Option<WorkflowRow>, DbError> {
-    tx.query_opt(
-        select!(WorkflowRow, "FROM workflows WHERE id = $1 AND owner = $2"),
+    let found = tx.query_opt::<StoredWorkflow>(
+        select!(StoredWorkflow, "FROM workflows WHERE id = $1 AND owner = $2"),
         params![id, owner],
-    )
+    )?;
+    found.map(|row| row.open(vault)).transpose()
 }
 
 pub(crate) fn find_by_key(
@@ -192,12 +217,15 @@ pub(crate) fn append_log(tx: &mut dyn Transaction, entry: &NewLogEntry<'_>) -> R
 }
 
 /// The latest entries of a workflow's log, oldest first.
-pub(crate) fn log(tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Vec<LogEntry>, DbError> {
+pub(crate) fn log(tx: &mut dyn Transaction, vault: &Vault, id: &WorkflowId) -> Result<Vec<LogEntry>, DbError> {
     let sql = select!(
         LogEntry,
         "FROM workflow_log WHERE workflow_id = $1 ORDER BY number DESC LIMIT {LOG_MAX}"
     );
-    let mut entries = tx.query_as(sql, params![id])?;
-    entries.reverse();
-    Ok(entries)
+    let open = |mut entry: LogEntry| {
+        let stored = entry.details.map(StoredPayload::from_column);
+        entry.details = stored.map(|details| vault.open_payload(details)).transpose()?;
+        Ok(entry)
+    };
+    tx.query_as(sql, params![id])?.into_iter().rev().map(open).collect()
 }

@@ -7,6 +7,7 @@
 mod chains;
 mod customers;
 mod documents;
+mod encryption;
 mod events;
 mod many;
 mod program;

@@ -48,14 +48,42 @@ impl Workflows {
         workflows
     }
 
-    pub(crate) async fn start_again(&mut self) {
+    fn command(&self, more_flags: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_workflow"));
         command
             .args(["--listen=127.0.0.1:0", "--log=warn", "--db-file"])
             .arg(self.dir.path().join("workflow.db"))
             .args(self.postgres.iter().map(|url| format!("--database-url={url}")))
-            .args(&self.flags);
-        self.running = Some(Process::start(command).await);
+            .args(&self.flags)
+            .args(more_flags);
+        command
+    }
+
+    pub(crate) async fn start_again(&mut self) {
+        self.start_again_with(&[]).await;
+    }
+
+    pub(crate) async fn start_again_with(&mut self, more_flags: &[&str]) {
+        self.running = Some(Process::start(self.command(more_flags)).await);
+    }
+
+    /// What it says, in one line, when it does not start with these flags.
+    pub(crate) async fn refused_with(&self, more_flags: &[&str]) -> String {
+        let ended = self.command(more_flags).kill_on_drop(true).output().await.unwrap();
+        assert!(!ended.status.success());
+        let error = String::from_utf8(ended.stderr).unwrap();
+        error.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    /// Whether a text is in any of its files or, on PostgreSQL, in any row.
+    pub(crate) fn stores(&self, text: &str) -> bool {
+        if self.postgres.is_some() {
+            return self
+                .execute("SELECT schema_to_xml('workflow', true, false, '')")
+                .contains(text);
+        }
+        let mut files = std::fs::read_dir(self.dir.path()).unwrap();
+        files.any(|file| String::from_utf8_lossy(&std::fs::read(file.unwrap().path()).unwrap()).contains(text))
     }
 
     pub(crate) async fn kill(&mut self) {

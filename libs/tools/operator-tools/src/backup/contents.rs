@@ -101,6 +101,10 @@ impl Contents {
                 self.rows.contains_key(&Service::Workflow),
                 "the tokens that workflows send to services (the variables named by `token_env`)",
             ),
+            (
+                self.rows.contains_key(&Service::Workflow),
+                "the workflow service's key (SECRETS_KEY_FILE), if ENCRYPT_PAYLOADS has ever been on",
+            ),
             (true, "settings and certificates"),
             (
                 true,
