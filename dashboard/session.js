@@ -26,6 +26,10 @@ const isClosed = document.querySelector("meta[name=login]") !== null;
 const ROLES = [...(document.body.classList.contains("tracking") ? ["customer"] : []), "viewer", "operator", "admin"];
 
 let roles = ["admin"]; // an open installation allows everything
+let tenant = null;
+
+/** The tenant of the user's key; null in an open installation, which has only one. */
+export const ownTenant = () => tenant;
 
 /** Whether the user may change the fleet and other people's orders. */
 export const mayOperate = () => roles.includes("operator") || roles.includes("admin");
@@ -102,6 +106,7 @@ async function begin() {
   const known = byLink.user ? byLink : judge(await call("GET"), byLink.problem ?? (isSecureContext ? "" : "login.https"));
   const user = known.user ?? await ask(known.problem);
   roles = user.roles;
+  tenant = user.tenant;
   const logOut = button({ class: "small", "data-i18n": "logout" }, () => call("DELETE").then(() => location.reload()));
   document.querySelector(".languages").before(el("p", { class: "user" }, el("span", { class: "muted", title: user.roles.join(", ") }, user.name), logOut));
   document.body.classList.remove("locked");

@@ -51,6 +51,9 @@ const FILES: &[(&str, &str)] = files! {
     "table.js" "tables.js" "tiles.js" "track.html" "track.js" "tracks.js" "trouble.js" "turns.js" "webhooks.js" "workflows.js"
     "city-cards.js" "city-feed.js" "city.js" "cluster-dispatchers.js" "light.js" "map-labels.js" "map-no-fly.js" "shape.js"
     "tab-title.js" "validity.js" "ways.js"
+    "webhooks-api.js" "webhooks-dialog.js" "webhooks-fields.js" "webhooks-filters.js" "webhooks-form-words.js" "webhooks-message.js"
+    "webhooks-messages.js" "webhooks-parts.js" "webhooks-receiver-actions.js" "webhooks-receiver-form.js" "webhooks-receivers.js"
+    "webhooks-routing.js" "webhooks-view.css" "webhooks-view.js" "webhooks-words.js"
 };
 
 fn media_type(name: &str) -> &'static str {
@@ -246,8 +249,12 @@ mod tests {
         assert_eq!(file("app.js", &request).headers()[CONTENT_SECURITY_POLICY], POLICY);
     }
 
-    /// Largest sum of all files as browsers get them, bytes.
+    /// Largest sum of the files that browsers get at the start, bytes.
     const ZIPPED_MAX: usize = 170 * 1024;
+    /// The names of the Webhooks view's files begin so. `webhooks.js` loads them when the view is first shown.
+    const LAZY_PREFIX: &str = "webhooks-";
+    /// Largest sum of those files, bytes.
+    const LAZY_ZIPPED_MAX: usize = 40 * 1024;
 
     #[test]
     fn the_page_refers_to_files_that_may_be_kept_for_ever() {
@@ -270,7 +277,11 @@ mod tests {
 
     #[test]
     fn it_is_small() {
-        let zipped: usize = ASSETS.files.values().map(|asset| asset.zipped.len()).sum();
-        assert!(zipped > 0 && zipped < ZIPPED_MAX, "{zipped} bytes");
+        for (is_lazy, limit) in [(false, ZIPPED_MAX), (true, LAZY_ZIPPED_MAX)] {
+            let files = ASSETS.files.iter();
+            let files = files.filter(|(name, _)| name.starts_with(LAZY_PREFIX) == is_lazy);
+            let zipped: usize = files.map(|(_, asset)| asset.zipped.len()).sum();
+            assert!(zipped > 0 && zipped < limit, "{zipped} bytes; the limit is {limit}");
+        }
     }
 }
