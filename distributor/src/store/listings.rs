@@ -81,16 +81,18 @@ pub(crate) fn report_delivery(
     )
 }
 
-/// Selects [`DistributionSummary`] rows.
+/// Selects [`DistributionSummary`] rows. It needs `GROUP BY j.id`.
 const SUMMARIES: &str =
-    "SELECT id AS distribution_id, tenant_id, status, data_type, created_at AS submitted_at, completed_at,
-        (SELECT count(*) FROM distribution_deliveries WHERE distribution_id = j.id) AS destinations_count,
-        (SELECT count(*) FROM distribution_deliveries WHERE distribution_id = j.id AND status = 'success') AS success_count,
-        (SELECT count(*) FROM distribution_deliveries WHERE distribution_id = j.id AND status = 'failed') AS failure_count
-    FROM distribution_jobs AS j";
+    "SELECT j.id AS distribution_id, tenant_id, j.status, data_type, created_at AS submitted_at, j.completed_at,
+        count(d.id) AS destinations_count, count(*) FILTER (WHERE d.status = 'success') AS success_count,
+        count(*) FILTER (WHERE d.status = 'failed') AS failure_count
+    FROM distribution_jobs AS j LEFT JOIN distribution_deliveries AS d ON d.distribution_id = j.id";
 
 pub(crate) fn batch(tx: &mut dyn Transaction, batch: &BatchRow) -> Result<BatchDetails> {
-    let distributions = tx.query_as(sql!("{SUMMARIES} WHERE batch_id = $1 ORDER BY id"), params![batch.id])?;
+    let distributions = tx.query_as(
+        sql!("{SUMMARIES} WHERE batch_id = $1 GROUP BY j.id ORDER BY j.id"),
+        params![batch.id],
+    )?;
     let average = "SELECT CAST(avg(completed_at - created_at) AS BIGINT) FROM distribution_jobs WHERE batch_id = $1";
     let average_ms = tx.query_one(average, params![batch.id])?;
     Ok(batch_details(
@@ -119,7 +121,11 @@ pub(crate) fn list(
     }
     let positions = view.page(tx, &times, page)?;
     let ids: Vec<_> = positions.iter().map(|position| position.id.as_str()).collect();
-    let rows = by_ids(tx, sql!("{SUMMARIES} WHERE id IN ({})", id_list()), &ids)?;
+    let rows = by_ids(
+        tx,
+        sql!("{SUMMARIES} WHERE j.id IN ({}) GROUP BY j.id", id_list()),
+        &ids,
+    )?;
     let mut distributions = rows
         .iter()
         .map(db::Row::parse)
