@@ -52,7 +52,7 @@ pub(crate) struct HealthRow {
     last_error: Option<String>,
     last_error_at: Option<Timestamp>,
     pub(crate) reported_as: Option<Reported>,
-    backlog: u64,
+    pub(crate) backlog: u64,
 }
 
 impl HealthRow {

@@ -168,9 +168,17 @@ impl Selection {
     /// All that the caller may see.
     pub(crate) fn new(caller: &Caller, kind: Kind) -> Self {
         Self {
-            owner: caller.tenant.clone(),
-            kind,
             is_customer: caller.creator.is_customer(),
+            ..Self::of_tenant(&caller.tenant, kind)
+        }
+    }
+
+    /// All that a tenant has.
+    pub(crate) fn of_tenant(owner: &TenantId, kind: Kind) -> Self {
+        Self {
+            owner: owner.clone(),
+            kind,
+            is_customer: false,
             label: None,
             data_type: None,
             statuses: Vec::new(),

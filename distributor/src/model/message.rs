@@ -34,10 +34,7 @@ pub(crate) fn reference_of(payload: &str) -> Option<String> {
 /// The names of the statuses that the parameter `status` selects.
 pub(crate) fn statuses(filter: &str) -> Result<Vec<&'static str>> {
     match StatusFilter::from_name(filter) {
-        Some(StatusFilter::Waiting) => {
-            let open = DeliveryStatus::ALL.iter().filter(|status| !status.has_ended());
-            Ok(open.map(|status| status.name()).collect())
-        }
+        Some(StatusFilter::Waiting) => Ok(waiting_statuses()),
         Some(status) => Ok(vec![status.name()]),
         None => {
             let names: Vec<_> = StatusFilter::ALL.iter().map(|status| status.name()).collect();
@@ -45,6 +42,12 @@ pub(crate) fn statuses(filter: &str) -> Result<Vec<&'static str>> {
             Err(Error::invalid("status", issue))
         }
     }
+}
+
+/// The names of the statuses of messages that have not ended.
+pub(crate) fn waiting_statuses() -> Vec<&'static str> {
+    let open = DeliveryStatus::ALL.iter().filter(|status| !status.has_ended());
+    open.map(|status| status.name()).collect()
 }
 
 /// The `next` of a page that ends here. It stays valid if that message is deleted.

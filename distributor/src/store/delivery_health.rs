@@ -1,19 +1,19 @@
 //! The columns of `destinations` that attempts write.
 
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
 use clock::Timestamp;
-use db::{Transaction, Value, params, sql};
+use db::{Transaction, params, sql};
 use distributor_api::DestinationId;
 use distributor_api::destination::DestinationSummary;
 
-use super::Result;
+use super::lookup::{by_ids, id_list, prefer_indexes};
+use super::{Result, totals};
 use crate::model::delivery_health::{FAILURES_MIN, HealthRow, Reported};
 
-/// A destination's id is the lane of its jobs. The states are literals, because the indexes are partial.
-const ROWS: &str =
-    "SELECT id, owner, name, creator, status, last_used, failing_since, failed_attempts, last_error, last_error_at,
-        reported_as, (SELECT count(*) FROM jobs WHERE lane = d.id AND state = 'waiting')
-            + (SELECT count(*) FROM jobs WHERE lane = d.id AND state = 'running') AS backlog
-    FROM destinations AS d";
+/// Waiting jobs of a destination that are counted one by one. A longer backlog is read from the sums of the lists.
+const COUNTED_MAX: u64 = 200;
 /// Most destinations that are handled at a time.
 const BATCH: usize = 50;
 
@@ -36,18 +36,43 @@ pub(crate) fn count_failure(tx: &mut dyn Transaction, id: &DestinationId, error:
     )
 }
 
+/// Selects [`HealthRow`]s. A destination's id is the lane of its jobs. The states are literals, because the indexes are partial.
+fn rows() -> &'static str {
+    sql!(
+        "SELECT id, owner, name, creator, status, last_used, failing_since, failed_attempts, last_error, last_error_at, reported_as,
+             (SELECT count(*) FROM (SELECT 1 FROM jobs WHERE lane = d.id AND state = 'waiting' LIMIT {COUNTED_MAX}) AS counted)
+                 + (SELECT count(*) FROM jobs WHERE lane = d.id AND state = 'running') AS backlog
+         FROM destinations AS d"
+    )
+}
+
+/// Replaces the backlogs that were not counted to their end.
+fn add_long_backlogs(tx: &mut dyn Transaction, rows: &mut [HealthRow]) -> Result<()> {
+    let mut of_owners = HashMap::new();
+    for row in rows.iter_mut().filter(|row| row.backlog >= COUNTED_MAX) {
+        let backlogs = match of_owners.entry(row.owner.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => unknown.insert(totals::backlogs(tx, &row.owner)?),
+        };
+        row.backlog = backlogs.get(&row.id).map_or(0, |sum| sum.count());
+    }
+    Ok(())
+}
+
 /// Adds its health to each summary.
 pub(crate) fn complete(tx: &mut dyn Transaction, summaries: &mut [DestinationSummary]) -> Result<()> {
-    let places: Vec<String> = (1..=BATCH).map(|number| format!("${number}")).collect();
-    let query = format!("{ROWS} WHERE id IN ({})", places.join(", "));
-    for batch in summaries.chunks_mut(BATCH) {
-        // Ids are repeated to fill the batch, so that one prepared statement serves every length.
-        let ids = batch.iter().cycle().take(BATCH);
-        let ids: Vec<Value> = ids.map(|summary| summary.destination_id.as_str().into()).collect();
-        for row in tx.query_as::<HealthRow>(&query, &ids)? {
-            if let Some(summary) = batch.iter_mut().find(|summary| summary.destination_id == row.id) {
-                row.add_to(summary);
-            }
+    prefer_indexes(tx)?;
+    let ids: Vec<_> = summaries
+        .iter()
+        .map(|summary| summary.destination_id.as_str())
+        .collect();
+    let found = by_ids(tx, sql!("{} WHERE id IN ({})", rows(), id_list()), &ids)?;
+    let mut found = found.iter().map(db::Row::parse).collect::<Result<Vec<HealthRow>>>()?;
+    add_long_backlogs(tx, &mut found)?;
+    let found: HashMap<_, _> = found.iter().map(|row| (&row.id, row)).collect();
+    for summary in summaries {
+        if let Some(row) = found.get(&summary.destination_id) {
+            row.add_to(summary);
         }
     }
     Ok(())
@@ -55,7 +80,9 @@ pub(crate) fn complete(tx: &mut dyn Transaction, summaries: &mut [DestinationSum
 
 /// Locks a destination until the commit, so that only one distributor reports a change.
 pub(crate) fn lock(tx: &mut dyn Transaction, id: &DestinationId) -> Result<Option<HealthRow>> {
-    tx.lock(sql!("{ROWS} WHERE id = $1"), params![id])
+    let mut found = tx.lock(sql!("{} WHERE id = $1", rows()), params![id])?;
+    add_long_backlogs(tx, found.as_mut_slice())?;
+    Ok(found)
 }
 
 pub(crate) fn set_reported(tx: &mut dyn Transaction, id: &DestinationId, reported: Option<Reported>) -> Result<()> {

@@ -1,11 +1,13 @@
 //! The totals of lists, and the statistics.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
+use api_common::TenantId;
 use clock::Timestamp;
 use db::Transaction;
+use distributor_api::DestinationId;
 use distributor_api::distribution::{
     Counts, DataTypeStats, DeliveryStatus, DestinationStats, DistributionStatus, Stats,
 };
@@ -14,7 +16,8 @@ use super::Result;
 use super::lists::View;
 use crate::model::caller::Caller;
 use crate::model::distribution::percentage;
-use crate::model::lists::{Kind, Selection, Series, Sum, listed_part};
+use crate::model::lists::{ALL_TIME, Kind, Selection, Series, Sum, listed_part};
+use crate::model::message::waiting_statuses;
 
 /// Most data types, and most destinations, in the statistics.
 const STATS_MAX: usize = 100;
@@ -50,6 +53,22 @@ impl Totals {
             success_rate: percentage(succeeded, succeeded + failed),
         }
     }
+}
+
+/// The messages that have not ended, for each destination of a tenant that has some.
+pub(super) fn backlogs(tx: &mut dyn Transaction, owner: &TenantId) -> Result<HashMap<DestinationId, Sum>> {
+    let selection = Selection {
+        statuses: waiting_statuses(),
+        ..Selection::of_tenant(owner, Kind::Message)
+    };
+    let view = View::open(tx, &selection)?;
+    let mut backlogs: HashMap<_, Sum> = HashMap::new();
+    for (series, sum) in view.sums(tx, &ALL_TIME)? {
+        if let Some(id) = &series.destination_id {
+            *backlogs.entry(id.clone()).or_default() += sum;
+        }
+    }
+    Ok(backlogs)
 }
 
 /// Statistics about the caller's distributions of the last hours, for the most frequent types and destinations.

@@ -15,7 +15,7 @@ pub(super) fn circumstances(tx: &mut dyn Transaction, ids: &[&str]) -> Result<Ha
     // Naming all priorities lets the index find one.
     let query = sql!(
         "SELECT q.id, q.state, q.due_at, q.error, t.status AS destination_status, nullif(l.paused_until, 0) AS paused_until,
-             CASE WHEN l.paused_until > 0 THEN coalesce(q.error, (
+             CASE WHEN l.paused_until > 0 THEN coalesce(t.last_error, q.error, (
                  SELECT other.error FROM jobs AS other
                  WHERE other.state = 'waiting' AND other.lane = q.lane AND other.priority IN (0, 1, 2, 3) AND other.is_retry = 1
                  LIMIT 1)) END AS lane_error,

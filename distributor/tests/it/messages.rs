@@ -196,6 +196,29 @@ async fn only_a_test_reaches_an_inactive_destination() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replay_says_which_destination_it_leaves_out() {
+    let distributor = Distributor::start().await;
+    let (gone, broken) = (Receiver::start().await, Receiver::start().await);
+    for (name, receiver, answer) in [("gone", &gone, 410), ("broken", &broken, 500)] {
+        distributor.register(name, &receiver.url(), &["letter"]).await;
+        receiver.answer_with(&[answer]);
+    }
+    let letter = json!({ "data_type": "letter", "payload": 1, "options": { "max_retries": 0 } });
+    let (_, accepted) = distributor.call(Method::POST, "/distribution/submit", letter).await;
+    let id = accepted["distribution_id"].as_str().unwrap();
+    distributor.status(id, "failed").await;
+    let (_, replay) = distributor
+        .call(Method::POST, &format!("/distribution/{id}/replay"), Value::Null)
+        .await;
+    assert_eq!(replay["replayed"], 1);
+    assert!(
+        replay["warnings"][0].as_str().unwrap().contains("\"gone\" is inactive"),
+        "{replay}"
+    );
+    broken.wait_for(2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_erased_message_has_no_payload_and_no_reference() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
@@ -267,7 +290,7 @@ async fn a_message_says_why_it_waits() {
     }
 
     // More than one receiver gets at a time.
-    let batch = json!({ "distributions": vec![one; 100] });
+    let batch = json!({ "distributions": vec![one; 300] });
     assert_eq!(
         distributor
             .call(Method::POST, "/distribution/bulk-submit", batch)
@@ -277,6 +300,8 @@ async fn a_message_says_why_it_waits() {
     );
     let waiting = listed(&distributor, &to_silent, "waiting").await;
     assert!(waiting.iter().any(|waiting| waiting["reason"] == "queued"));
+    let destination = distributor.get(&format!("/destinations/{silent}")).await;
+    assert_eq!(destination["delivery_health"]["backlog"], 302);
 }
 
 #[tokio::test(flavor = "multi_thread")]
