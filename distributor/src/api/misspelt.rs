@@ -72,6 +72,11 @@ pub(super) const SUBSCRIPTION_ID: LimitingField = LimitingField {
     synonyms: &[],
     otherwise: "the stream would have everything",
 };
+pub(super) const FILE_SUBSCRIPTION: LimitingField = LimitingField {
+    field: "subscription_id",
+    synonyms: &["subscription", "subscriber", "subscriberid", "targetsubscriber"],
+    otherwise: "everybody who wants this report_type would get the file",
+};
 pub(super) const TO: LimitingField = LimitingField {
     field: "to",
     synonyms: &["todate", "until", "before", "end", "enddate"],

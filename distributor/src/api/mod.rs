@@ -13,6 +13,7 @@ mod patterns;
 mod privacy;
 mod rate_limit;
 mod read_only;
+mod report_files;
 mod reporting;
 mod rules;
 mod secrets;
@@ -46,6 +47,7 @@ pub(crate) fn routes(metrics: Metrics, tasks: Tasks) -> Routes<Arc<App>> {
         .group("reports", reporting::routes())
         .group("reports", subscriptions::routes())
         .group("reports", [stream::route()])
+        .merge(report_files::routes())
         .layered(|router| router.layer(from_fn_with_state(Arc::default(), rate_limit::limit)))
         .group(
             SERVICE_TAG,

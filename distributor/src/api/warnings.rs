@@ -37,6 +37,7 @@ fn of_configuration(prefix: &str, configuration: &Configuration, warnings: &Warn
         ("region", configuration.region.is_some(), S3),
         ("access_key", configuration.access_key.is_some(), S3),
         ("secret_key", configuration.secret_key.is_some(), S3),
+        ("session_token", configuration.session_token.is_some(), S3),
         ("host_key", configuration.host_key.is_some(), SFTP),
         ("password", configuration.password.is_some(), LOGIN),
         ("private_key", configuration.private_key.is_some(), SFTP),
@@ -137,6 +138,11 @@ pub(super) fn of_subscription(spec: &Subscription, creator: Creator, now: Timest
     of_report_types(spec, creator, warnings);
     of_filters(spec, creator, warnings);
     of_channels(spec, warnings);
+    if spec.all_tenants && spec.is_event_driven() {
+        warnings.add(
+            "all_tenants applies to the figures of reports; only this tenant's events are forwarded or trigger one",
+        );
+    }
 }
 
 fn of_report_types(spec: &Subscription, creator: Creator, warnings: &Warnings) {
@@ -183,14 +189,16 @@ fn of_channels(spec: &Subscription, warnings: &Warnings) {
         };
         warnings.add(format!("{} has no effect; {reason}", address_field(*channel)));
     }
-    let has_address = matches!(address(spec, Channel::Email), Ok(Some(ChannelAddress::Direct(..))));
+    // The name of a destination may stand for any protocol.
+    let has_use = |channel: &Channel| {
+        *channel == Channel::Email || matches!(address(spec, *channel), Ok(Some(ChannelAddress::Destination(_))))
+    };
     let has_formats = preferences
         .format_preferences
         .iter()
         .any(|format| *format != Format::Text);
-    if has_formats && !(spec.has_channel(Channel::Email) && has_address) {
-        warnings.add(
-            "delivery_preferences.format_preferences has no effect; it is for the channel EMAIL with an e-mail address",
-        );
+    if has_formats && !preferences.channels.iter().any(has_use) {
+        warnings
+            .add("delivery_preferences.format_preferences has no effect; it is for the channels EMAIL, SFTP and S3");
     }
 }

@@ -23,6 +23,12 @@ pub(crate) enum Failure {
     /// The receiver did not finish in time. The message may have arrived.
     #[error("{0}")]
     Timeout(String),
+    /// A mail has `reached` some recipients. `failure` is that of the others.
+    #[error("{failure}")]
+    Partial {
+        reached: Vec<String>,
+        failure: Box<Failure>,
+    },
 }
 
 impl From<SendError> for Failure {

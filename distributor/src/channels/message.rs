@@ -8,6 +8,7 @@ use distributor_api::{Creator, DeliveryId, Priority};
 use http::{HeaderMap, StatusCode};
 use outbound::Reply;
 
+use super::report::Presented;
 use crate::model::configuration::Configuration;
 use crate::model::placement::Placement;
 
@@ -35,11 +36,14 @@ pub(crate) struct Message {
     pub(crate) creator: Creator,
     /// What led to the message.
     pub(crate) chain: Chain,
+    pub(crate) presented: Option<Box<Presented>>,
+    /// The recipients of a mail who got it in earlier attempts.
+    pub(crate) reached: Vec<String>,
 }
 
 impl Message {
-    /// The file name: the type, with special characters replaced, and the id.
-    pub(super) fn file_name(&self) -> String {
+    /// The type for a file name, with special characters replaced.
+    pub(super) fn plain_kind(&self) -> String {
         let plain = |letter: char| {
             if letter.is_ascii_alphanumeric() || letter == '_' {
                 letter
@@ -47,8 +51,7 @@ impl Message {
                 '-'
             }
         };
-        let kind: String = self.kind.chars().map(plain).collect();
-        format!("{kind}-{}.json", self.id)
+        self.kind.chars().map(plain).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 //! - `rest`: signed requests; `mail`: e-mail; `amqp`: RabbitMQ; `s3` and `sftp`: files
 //! - `kafka`: records; `jdbc`: rows in PostgreSQL; `push`: ntfy
 //! - `server`: TCP under the address policy; `cache`: open connections
-//! - `message`: what they send; `readable`: messages for people
+//! - `message`: what they send; `readable` and `report`: messages for people
 //! - `failure`: why a message was not sent; `response`: what is kept of a response
 
 mod amqp;
@@ -15,6 +15,7 @@ mod mail;
 mod message;
 mod push;
 mod readable;
+mod report;
 mod response;
 mod rest;
 mod s3;
@@ -34,6 +35,7 @@ pub(crate) use self::jdbc::Jdbc;
 pub(crate) use self::kafka::Kafka;
 pub(crate) use self::mail::Mailer;
 pub(crate) use self::message::Message;
+pub(crate) use self::report::Presented;
 pub(crate) use self::response::{excerpt, storable};
 use crate::model::configuration::{Configuration, EndpointCheck};
 

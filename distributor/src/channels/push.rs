@@ -11,7 +11,7 @@ use url::Url;
 
 use super::failure::{Failure, bad_endpoint};
 use super::message::{ATTEMPT_TIMEOUT, Message};
-use super::{readable, rest};
+use super::{report, rest};
 
 /// Longest text. ntfy turns 4,096 bytes or more into an attachment, or rejects them.
 const TEXT_MAX_BYTES: usize = 4_000;
@@ -45,14 +45,14 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Fa
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     set_default(&mut headers, &["user-agent"], "DroneDispatch");
     // RFC 2047, because a header cannot carry every character.
-    let title = BASE64_STANDARD.encode(shortened(readable::one_line(&message.kind), TITLE_MAX_BYTES));
+    let title = BASE64_STANDARD.encode(shortened(report::subject(message), TITLE_MAX_BYTES));
     set_default(&mut headers, &TITLE, &format!("=?UTF-8?B?{title}?="));
     set_default(&mut headers, &PRIORITY, priority(message));
     let request = Request {
         method: Method::POST,
         url: &message.configuration.endpoint,
         headers,
-        body: shortened(readable::text(&message.body), TEXT_MAX_BYTES).into(),
+        body: shortened(report::text(message), TEXT_MAX_BYTES).into(),
         timeout: ATTEMPT_TIMEOUT,
         reply_max_bytes: SHORT_REPLY_BYTES,
     };

@@ -4,6 +4,8 @@ use csv::WriterBuilder;
 use expr::Json;
 use serde::Serialize;
 
+use crate::model::spreadsheet::no_formula;
+
 /// Longest text of a message in Slack, in characters.
 const SLACK_MAX: usize = 10_000;
 /// The fields that the distributor adds to a payload. They come first.
@@ -13,18 +15,18 @@ const ENVELOPE: [&str; 2] = ["type", "timestamp"];
 type Line = (String, String);
 
 /// Flattens a webhook body into lines.
-fn lines(message: &str) -> Vec<Line> {
+pub(super) fn lines(message: &str) -> Vec<Line> {
     let Ok(Json::Object(mut fields)) = message.parse() else {
         // `Json` cannot represent some JSON, such as a lone surrogate. Show the raw text then.
         return vec![("message".to_owned(), message.to_owned())];
     };
     let mut lines = Vec::new();
     for name in ENVELOPE {
-        add(&mut lines, name.to_owned(), &fields.remove(name).unwrap_or_default());
+        flatten(&mut lines, name.to_owned(), &fields.remove(name).unwrap_or_default());
     }
     let envelope = lines.len();
     for (name, value) in fields {
-        add(&mut lines, name, &value);
+        flatten(&mut lines, name, &value);
     }
     for (path, _) in &mut lines[envelope..] {
         // The payload's fields are shown without their prefix, unless they could then pass for the envelope's.
@@ -40,16 +42,16 @@ fn looks_like_envelope(path: &str) -> bool {
     ENVELOPE.iter().any(|own| own.eq_ignore_ascii_case(name))
 }
 
-fn add(lines: &mut Vec<Line>, path: String, value: &Json) {
+pub(super) fn flatten(lines: &mut Vec<Line>, path: String, value: &Json) {
     match value {
         Json::Object(fields) => {
             for (name, value) in fields {
-                add(lines, format!("{path}.{name}"), value);
+                flatten(lines, format!("{path}.{name}"), value);
             }
         }
         Json::Array(items) => {
             for (number, value) in (1_usize..).zip(items) {
-                add(lines, format!("{path}.{number}"), value);
+                flatten(lines, format!("{path}.{number}"), value);
             }
         }
         Json::Null => {}
@@ -79,25 +81,12 @@ pub(super) fn text(message: &str) -> String {
     lines(message).iter().map(line).collect()
 }
 
-/// A table for mail programs.
-pub(super) fn html(message: &str) -> String {
-    let row = |(name, value): &Line| {
-        format!(
-            "<tr><th align=\"left\">{}</th><td>{}</td></tr>\n",
-            escaped(&one_line(name)),
-            escaped(&one_line(value))
-        )
-    };
-    let rows: String = lines(message).iter().map(row).collect();
-    format!("<!DOCTYPE html>\n<table cellpadding=\"4\">\n{rows}</table>\n")
-}
-
-/// A table for spreadsheets. A line break stays inside its quoted cell.
+/// The CSV of the flat layout. A line break stays inside its quoted cell.
 pub(super) fn csv(message: &str) -> String {
     let mut table = WriterBuilder::new().from_writer(Vec::new());
     for (name, value) in lines(message) {
         // Writing to memory does not fail.
-        drop(table.write_record([no_formula(name), no_formula(value)]));
+        drop(table.write_record([no_formula(&name), no_formula(&value)]));
     }
     String::from_utf8(table.into_inner().unwrap_or_default()).unwrap_or_default()
 }
@@ -114,8 +103,7 @@ struct SlackMessage {
 }
 
 /// The JSON of a [`SlackMessage`].
-pub(super) fn slack(message: &str) -> String {
-    let text = text(message);
+pub(super) fn slack(text: &str) -> String {
     let shortened: String = text.chars().take(SLACK_MAX).collect();
     let end = if shortened.len() < text.len() { "…" } else { "" };
     let body = SlackMessage {
@@ -127,27 +115,8 @@ pub(super) fn slack(message: &str) -> String {
 }
 
 /// Escapes markup characters for HTML and Slack.
-fn escaped(text: &str) -> String {
+pub(super) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
-}
-
-/// Prevents CSV injection: puts an apostrophe before text that a spreadsheet would read as a formula.
-fn no_formula(text: String) -> String {
-    const SIGNS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
-    if text.parse::<f64>().is_ok() {
-        return text;
-    }
-    // In some countries a semicolon begins the next cell.
-    let mut before = Some(';');
-    let mut safe = String::with_capacity(text.len());
-    for character in text.chars() {
-        if SIGNS.contains(&character) && matches!(before, Some(';' | '\t')) {
-            safe.push('\'');
-        }
-        safe.push(character);
-        before = Some(character);
-    }
-    safe
 }
 
 #[cfg(test)]
@@ -164,12 +133,11 @@ mod tests {
             text(MESSAGE),
             "type: report\nby.zone.1: A <b>\nby.zone.2: =C & D;=1\ncount: -7\n"
         );
-        assert!(html(MESSAGE).contains("<td>A &lt;b&gt;</td>"));
         assert_eq!(
             csv(MESSAGE),
             "type,report\nby.zone.1,A <b>\nby.zone.2,'=C & D;'=1\ncount,-7\n"
         );
-        let slack: Value = serde_json::from_str(&slack(MESSAGE)).unwrap();
+        let slack: Value = serde_json::from_str(&slack(&text(MESSAGE))).unwrap();
         assert!(
             slack["text"]
                 .as_str()
@@ -194,7 +162,7 @@ mod tests {
             "who: <!channel> <https://shop.example|invoice>",
         ];
         assert_eq!(text(&message.to_string()), lines.join("\n") + "\n");
-        let slack: Value = serde_json::from_str(&slack(&message.to_string())).unwrap();
+        let slack: Value = serde_json::from_str(&slack(&text(&message.to_string()))).unwrap();
         let sent = slack["text"].as_str().unwrap();
         assert!(
             sent.lines().count() == lines.len() && !sent.contains(['<', '>']),
@@ -207,18 +175,12 @@ mod tests {
         let message = r#"{"data":{"id":12345678901234567890123,"price":1.10}}"#;
         assert_eq!(text(message), "id: 12345678901234567890123\nprice: 1.10\n");
         assert_eq!(csv(message), "id,12345678901234567890123\nprice,1.10\n");
-        for shown in [html(message), slack(message)] {
-            assert!(
-                shown.contains("12345678901234567890123") && shown.contains("1.10"),
-                "{shown}"
-            );
-        }
     }
 
     #[test]
     fn long_texts_are_shortened_in_slack() {
         let long = json!({ "data": { "x": "ü".repeat(20_000) } }).to_string();
-        let slack: Value = serde_json::from_str(&slack(&long)).unwrap();
+        let slack: Value = serde_json::from_str(&slack(&text(&long))).unwrap();
         assert_eq!(slack["text"].as_str().unwrap().chars().count(), SLACK_MAX + 1);
     }
 }

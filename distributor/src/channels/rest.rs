@@ -9,7 +9,7 @@ use outbound::{Outbound, Reply, Request, SHORT_REPLY_BYTES, SendError, signature
 
 use super::failure::Failure;
 use super::message::{ATTEMPT_TIMEOUT, Message};
-use super::readable;
+use super::{readable, report};
 
 /// Sends a message as a webhook. Without secrets it is not signed.
 pub(super) async fn send(http: &Outbound, message: &Message, sent_at: Timestamp) -> Result<Reply, Failure> {
@@ -24,7 +24,7 @@ pub(super) async fn send(http: &Outbound, message: &Message, sent_at: Timestamp)
 
 /// Sends a message as text to an incoming webhook of Slack.
 pub(super) async fn send_to_slack(http: &Outbound, message: &Message, sent_at: Timestamp) -> Result<Reply, Failure> {
-    exchange(http, request(message, readable::slack(&message.body), sent_at)).await
+    exchange(http, request(message, readable::slack(&report::text(message)), sent_at)).await
 }
 
 /// Sends a request, and tells a timeout from a connection that the server closed.

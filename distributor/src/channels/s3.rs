@@ -12,29 +12,49 @@ use rusty_s3::{Bucket, Credentials, UrlStyle};
 
 use super::failure::{Failure, bad_endpoint};
 use super::message::{ATTEMPT_TIMEOUT, Message};
-use super::rest;
+use super::{report, rest};
 use crate::model::configuration::Configuration;
 
 /// How long a signature is valid.
 const SIGNED_FOR: Duration = Duration::from_mins(5);
+/// Longest session token. It becomes part of a URL.
+const TOKEN_MAX_BYTES: usize = 8 * 1024;
 
 /// Puts a message into the bucket. Repetitions write the same object.
 pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Failure> {
     let (bucket, folder) = bucket(&message.configuration)?;
     let configuration = &message.configuration;
     let of = |text: &Option<String>| text.clone().unwrap_or_default();
-    let credentials = Credentials::new(of(&configuration.access_key), of(&configuration.secret_key));
-    let name = format!("{folder}{}", message.file_name());
+    let (key, secret) = (of(&configuration.access_key), of(&configuration.secret_key));
+    let credentials = match &configuration.session_token {
+        Some(token) => Credentials::new_with_token(key, secret, token),
+        None => Credentials::new(key, secret),
+    };
+    let file = report::upload(message);
+    let name = format!("{folder}{}", file.name);
     let url = PutObject::new(&bucket, Some(&credentials), &name).sign(SIGNED_FOR);
+    let content_type =
+        HeaderValue::try_from(file.content_type).map_err(|error| Failure::Permanent(error.to_string()))?;
     let request = Request {
         method: Method::PUT,
         url: url.as_str(),
-        headers: HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]),
-        body: Bytes::from(message.body.clone()),
+        headers: HeaderMap::from_iter([(CONTENT_TYPE, content_type)]),
+        body: Bytes::from(file.bytes),
         timeout: ATTEMPT_TIMEOUT,
         reply_max_bytes: SHORT_REPLY_BYTES,
     };
-    rest::exchange(http, request).await
+    let mut reply = rest::exchange(http, request).await?;
+    if let Some(token) = &configuration.session_token {
+        reply.body = reason(&String::from_utf8_lossy(&reply.body), token).into();
+    }
+    Ok(reply)
+}
+
+/// The code and message of an error. The rest of it may quote the signed request with its token, and responses are stored.
+fn reason(xml: &str, token: &str) -> String {
+    let element = |name: &str| Some(xml.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    let parts: Vec<&str> = ["Code", "Message"].into_iter().filter_map(element).collect();
+    parts.join(": ").replace(token, "********")
 }
 
 /// Parses the bucket and the folder from `https://SERVER/BUCKET/FOLDER`.
@@ -43,6 +63,12 @@ pub(super) fn bucket(configuration: &Configuration) -> error::Result<(Bucket, St
     let expected = || bad_endpoint("expected https://SERVER/BUCKET/FOLDER");
     if configuration.access_key.is_none() || configuration.secret_key.is_none() {
         return Err(bad_endpoint("access_key and secret_key are needed too"));
+    }
+    let is_token = |token: &String| token.len() <= TOKEN_MAX_BYTES && token.bytes().all(|byte| byte.is_ascii_graphic());
+    if !configuration.session_token.as_ref().is_none_or(is_token) {
+        return Err(bad_endpoint(format!(
+            "session_token: expected at most {TOKEN_MAX_BYTES} ASCII characters without spaces"
+        )));
     }
     let mut url = url::Url::parse(&configuration.endpoint).map_err(|_| expected())?;
     let path = percent_decode_str(url.path()).decode_utf8_lossy();

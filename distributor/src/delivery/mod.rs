@@ -1,5 +1,6 @@
 //! Runs one attempt of a delivery, and records its result.
 
+mod presented;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ use prometheus_client::metrics::family::Family;
 use service::metrics::Metrics;
 
 use self::verdict::{Verdict, classify, failed};
-use crate::channels::{Channels, Message, excerpt};
+use crate::channels::{Channels, Failure, Message, excerpt};
 use crate::model::placement::Placement;
 use crate::model::webhook::{self, Envelope};
 use crate::operations::completion::refresh;
@@ -66,6 +67,8 @@ pub(crate) struct Attempt {
     verdict: Verdict,
     /// None if nothing was sent.
     sent: Option<Exchange>,
+    /// The recipients of a mail whom later attempts leave out. None if that has not changed.
+    reached: Option<Vec<String>>,
 }
 
 impl Attempt {
@@ -73,6 +76,7 @@ impl Attempt {
         Self {
             verdict: outcome.into(),
             sent: None,
+            reached: None,
         }
     }
 
@@ -125,6 +129,12 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
     Attempt {
         verdict: classify(&result, max_retries),
         sent: Some(sent),
+        reached: match &result {
+            Err(Failure::Partial { reached, .. }) => Some([&message.reached[..], reached].concat()),
+            // If it is sent again on request, all get it.
+            Ok(_) if !message.reached.is_empty() => Some(Vec::new()),
+            _ => None,
+        },
     }
 }
 
@@ -159,7 +169,15 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
             (configuration, secrets, destination.field_mapping.0, destination.creator)
         }
     };
+    let presented = presented::load(cx, &delivery, configuration.protocol)?;
+    if let Some(why) = presented
+        .as_ref()
+        .and_then(|shown| presented::objection(shown, creator))
+    {
+        return Ok(Loaded::Skipped(dead(why)));
+    }
     let payload = cx.vault.open_payload(delivery.payload)?;
+    let payload = presented::payload(payload, presented.as_deref(), configuration.protocol)?;
     let envelope = Envelope {
         kind: &delivery.data_type,
         at: delivery.created_at,
@@ -192,6 +210,8 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
         secrets,
         creator,
         chain: delivery.chain,
+        presented,
+        reached: delivery.reached.map(|reached| reached.0).unwrap_or_default(),
     });
     Ok(Loaded::Ready {
         message,
@@ -239,6 +259,9 @@ pub(crate) fn record(
         Settled::Dead => (DeliveryStatus::Failed, &counters.failed),
     };
     count_on_commit(cx, counter);
+    if let Some(reached) = &attempt.reached {
+        deliveries::set_reached(cx.tx, &id, reached)?;
+    }
     let numbered = sent.map(|sent| (job.run, sent));
     let Some(parents) = deliveries::record(cx.tx, &id, status, numbered, outcome.error(), cx.now)? else {
         return Ok(settled);

@@ -27,8 +27,13 @@ pub(super) fn classify(result: &Result<Reply, Failure>, retries: Option<i64>) ->
         Ok(reply) => return outcome_of(reply, retries).into(),
         Err(failure) => failure,
     };
+    classify_failure(failure, retries)
+}
+
+fn classify_failure(failure: &Failure, retries: Option<i64>) -> Verdict {
     let error = storable(&without_jargon(&failure.to_string()));
     match failure {
+        Failure::Partial { failure, .. } => classify_failure(failure, retries),
         Failure::Permanent(_) => Outcome::Dead { error }.into(),
         Failure::Rejected(_) => failed(error, retries).into(),
         Failure::Deferred(_) => failed(error, None).into(),

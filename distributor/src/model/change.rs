@@ -70,6 +70,7 @@ pub(crate) fn changed_subscription(
         filters,
         status,
         creator: _,
+        all_tenants,
     } = change;
     if let Some(other) = subscription_id.filter(|id| *id != spec.subscription_id) {
         let own = &spec.subscription_id;
@@ -82,6 +83,7 @@ pub(crate) fn changed_subscription(
     set(&mut spec.report_types, report_types);
     change_filters(&mut spec.filters, filters);
     set(&mut spec.status, status);
+    set(&mut spec.all_tenants, all_tenants);
     let DeliveryPreferencesChange {
         channels,
         schedule,
@@ -132,6 +134,8 @@ fn masked_as(channel: Channel) -> Protocol {
     match channel {
         Channel::SlackIntegration => Protocol::Slack,
         Channel::MobilePush => Protocol::MobilePush,
-        Channel::Email | Channel::ApiWebhook | Channel::Sftp | Channel::DashboardNotification => Protocol::Rest,
+        Channel::Email | Channel::ApiWebhook | Channel::Sftp | Channel::S3 | Channel::DashboardNotification => {
+            Protocol::Rest
+        }
     }
 }

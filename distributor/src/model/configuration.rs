@@ -35,7 +35,7 @@ pub(crate) struct Configuration {
     pub(crate) headers: BTreeMap<String, String>,
     /// Names of events, in which `*` stands for any text.
     pub(crate) events: Vec<String>,
-    /// For e-mail.
+    /// For e-mail with the flat layout.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) formats: Vec<Format>,
     /// For S3.
@@ -53,6 +53,9 @@ pub(crate) struct Configuration {
     pub(crate) password: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) private_key: Option<String>,
+    /// For S3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) session_token: Option<String>,
 }
 
 impl Configuration {
@@ -73,7 +76,11 @@ impl Configuration {
             (None, None) => (self.password, self.private_key),
             login => login,
         };
+        // A token belongs to one access key.
+        let keeps_key = change.access_key.is_none() || change.access_key == self.access_key;
+        let session_token = change.session_token.or(self.session_token.filter(|_| keeps_key));
         Self {
+            session_token: session_token.filter(|token| !token.is_empty()),
             endpoint: change.endpoint.unwrap_or(self.endpoint),
             method: change.method.unwrap_or(self.method),
             headers: change.headers.map_or(self.headers, without_removed),

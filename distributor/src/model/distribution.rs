@@ -19,6 +19,7 @@ use super::configuration::Configuration;
 use super::destination::Subscriber;
 use super::event::Event;
 use super::message::reference_of;
+use super::presentation::Presentation;
 use super::stored::{new_id, null_as_default, unless_default};
 use super::vault::{Sealed, SealedText, Vault};
 
@@ -111,6 +112,8 @@ pub(crate) struct Receiver {
     pub(crate) address: Address,
     /// Who chose its address.
     pub(crate) creator: Creator,
+    /// For a subscription's channel, and for a submitted file.
+    pub(crate) presentation: Option<Presentation>,
 }
 
 #[derive(Debug, Clone)]
@@ -138,7 +141,12 @@ impl Receiver {
     pub(crate) fn inline(name: &str, configuration: &Configuration, creator: Creator, vault: &Vault) -> Result<Self> {
         let (name, target, lane) = (name.to_owned(), vault.seal(configuration)?, configuration.lane());
         let address = Address::Inline { target, lane };
-        Ok(Self { name, address, creator })
+        Ok(Self {
+            name,
+            address,
+            creator,
+            presentation: None,
+        })
     }
 
     pub(crate) fn destination_id(&self) -> Option<&DestinationId> {
@@ -155,6 +163,7 @@ impl From<&Subscriber> for Receiver {
             name: known.name.clone(),
             address: Address::Registered(known.id.clone()),
             creator: known.creator,
+            presentation: None,
         }
     }
 }

@@ -51,6 +51,7 @@ impl Configuration {
             host_key: _,
             password,
             private_key,
+            session_token,
         } = self;
         Parts {
             urls: vec![("endpoint".to_owned(), endpoint)],
@@ -58,6 +59,7 @@ impl Configuration {
             secrets: vec![
                 (ACCESS_KEY, access_key),
                 ("secret_key", secret_key),
+                ("session_token", session_token),
                 ("password", password),
                 ("private_key", private_key),
             ],
@@ -92,6 +94,7 @@ impl From<Configuration> for ConfigurationChange {
             region: masked.region,
             access_key: masked.access_key,
             secret_key: masked.secret_key,
+            session_token: masked.session_token,
             host_key: masked.host_key,
             password: masked.password,
             private_key: masked.private_key,

@@ -7,10 +7,12 @@
 //!   `rule`, `filter`, `generation`: what decides about it; `allowance`, `diagnostics`:
 //!   the limits and the warnings of users' expressions
 //! - `subscription`: who gets reports; `due`, `schedule`, `period`: when; `report`, `tally`: what they say
+//! - `presentation`, `local_time`, `spreadsheet`, `order_table`, `report_file`: how people get them; `all_tenants`: who may count all orders
 //! - `caller`: who sends a request; `ownership`: whose rows they read; `page`: which part of a list they get; `task`: the jobs
 //! - `message`, `lists`: how messages are found and counted; `waiting`: why one has not arrived
 
 pub(crate) mod alert;
+pub(crate) mod all_tenants;
 pub(crate) mod allowance;
 pub(crate) mod caller;
 pub(crate) mod change;
@@ -25,18 +27,23 @@ pub(crate) mod filter;
 pub(crate) mod generation;
 pub(crate) mod keyring;
 pub(crate) mod lists;
+pub(crate) mod local_time;
 pub(crate) mod masked_url;
 pub(crate) mod masking;
 pub(crate) mod message;
 pub(crate) mod order;
 pub(crate) mod order_step;
+pub(crate) mod order_table;
 pub(crate) mod ownership;
 pub(crate) mod page;
 pub(crate) mod period;
 pub(crate) mod placement;
+pub(crate) mod presentation;
 pub(crate) mod report;
+pub(crate) mod report_file;
 pub(crate) mod rule;
 pub(crate) mod schedule;
+pub(crate) mod spreadsheet;
 pub(crate) mod stored;
 pub(crate) mod submission;
 pub(crate) mod subscription;

@@ -60,15 +60,7 @@ pub(crate) fn check(submission: &Submission, endpoints: &dyn EndpointCheck) -> R
     if let Some(person) = &submission.metadata.data_subject {
         check_person("metadata.data_subject", person)?;
     }
-    let count = submission.targets().len();
-    if count > DESTINATIONS_MAX {
-        let issue = format!("{count} destinations; at most {DESTINATIONS_MAX} are allowed");
-        return Err(Error::invalid("destinations", issue));
-    }
-    let mut names = HashSet::new();
-    for (index, target) in submission.targets().iter().enumerate() {
-        check_target(target, names.insert(&target.name), endpoints).map_err(in_item("destinations", index))?;
-    }
+    check_targets(submission.targets(), endpoints)?;
     let options = &submission.options;
     check_callback(options.callback_url.as_deref(), endpoints)?;
     if options
@@ -131,6 +123,19 @@ fn check_label(field: &str, label: &str) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn check_targets(targets: &[Target], endpoints: &dyn EndpointCheck) -> Result<()> {
+    let count = targets.len();
+    if count > DESTINATIONS_MAX {
+        let issue = format!("{count} destinations; at most {DESTINATIONS_MAX} are allowed");
+        return Err(Error::invalid("destinations", issue));
+    }
+    let mut names = HashSet::new();
+    for (index, target) in targets.iter().enumerate() {
+        check_target(target, names.insert(&target.name), endpoints).map_err(in_item("destinations", index))?;
+    }
+    Ok(())
+}
+
 fn check_target(target: &Target, is_unique: bool, endpoints: &dyn EndpointCheck) -> Result<()> {
     check_name("name", &target.name)?;
     if !is_unique {
@@ -159,12 +164,12 @@ pub(crate) fn configuration_of(target: &Target) -> Option<Configuration> {
 }
 
 /// The receivers that a submission names.
-pub(crate) fn receivers(submission: &Submission, registered: &[Subscriber], vault: &Vault) -> Result<Vec<Receiver>> {
+pub(crate) fn receivers(targets: &[Target], registered: &[Subscriber], vault: &Vault) -> Result<Vec<Receiver>> {
     let receiver = |(index, target): (usize, &Target)| match configuration_of(target) {
         Some(configuration) => Receiver::inline(&target.name, &configuration, SUBMITTER, vault),
         None => Receiver::named(registered, &target.name).map_err(in_item("destinations", index)),
     };
-    submission.targets().iter().enumerate().map(receiver).collect()
+    targets.iter().enumerate().map(receiver).collect()
 }
 
 #[cfg(test)]

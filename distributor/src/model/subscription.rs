@@ -10,6 +10,7 @@ use distributor_api::secret::MASK;
 use distributor_api::subscription::{Channel, ReportType, Subscription, SubscriptionType};
 use error::{Error, ErrorKind, Result};
 
+use super::all_tenants;
 use super::allowance::Allowance;
 use super::configuration::{Configuration, EndpointCheck, check_length};
 use super::destination::Subscriber;
@@ -18,6 +19,7 @@ use super::distribution::Receiver;
 use super::event::{Event, REPORT_DISTRIBUTED};
 use super::filter::Filter;
 use super::generation::Generation;
+use super::presentation::{Layout, Presentation, Source};
 use super::schedule::{Schedule, time_zone};
 use super::task::SubscriptionKey;
 use super::vault::Vault;
@@ -42,15 +44,30 @@ pub(crate) struct StoredSubscription {
     /// What led to the last triggering event.
     pub(crate) chain: Chain,
     pub(crate) generation: Generation,
+    pub(crate) layout: Layout,
 }
 
 impl StoredSubscription {
+    pub(crate) fn presentation(&self) -> Presentation {
+        let preferences = &self.spec.delivery_preferences;
+        Presentation {
+            source: Source::Event,
+            layout: self.layout,
+            timezone: preferences.timezone.clone(),
+            formats: preferences.format_preferences.clone(),
+            all_tenants: self.spec.all_tenants && all_tenants::is_entitled(&self.owner, self.creator),
+        }
+    }
+
     /// The receivers of its messages. A destination that is unknown or deprecated is skipped, with a warning.
     pub(crate) fn receivers(&self, registered: &[Subscriber], vault: &Vault) -> Result<(Vec<Receiver>, Diagnostics)> {
         let (mut receivers, mut diagnostics) = (Vec::new(), Diagnostics::default());
         for channel in &self.spec.delivery_preferences.channels {
             match receiver(&self.spec, *channel, self.creator, registered, vault) {
-                Ok(receiver) => receivers.extend(receiver),
+                Ok(receiver) => receivers.extend(receiver.map(|receiver| Receiver {
+                    presentation: Some(self.presentation()),
+                    ..receiver
+                })),
                 Err(error) if error.kind() == ErrorKind::Invalid => {
                     let issue = error.issue();
                     diagnostics.add(format!("{} got nothing: {issue}", address_field(*channel)));
@@ -205,7 +222,7 @@ pub(crate) fn address(spec: &Subscription, channel: Channel) -> Result<Option<Ch
         Channel::ApiWebhook => Some(Protocol::Rest),
         Channel::SlackIntegration => Some(Protocol::Slack),
         Channel::MobilePush => Some(Protocol::MobilePush),
-        Channel::Sftp => None,
+        Channel::Sftp | Channel::S3 => None,
         Channel::DashboardNotification => return Ok(None),
     };
     let invalid = |issue: &str| Error::invalid(address_field(channel), issue);
@@ -230,7 +247,13 @@ pub(crate) fn receiver(
     let receiver = |address| match address {
         ChannelAddress::Destination(name) => {
             let visible = registered.iter().filter(|known| creator.sees(known.creator));
-            Receiver::named(visible, name).map_err(|error| error.map_field(|_| address_field(channel)))
+            let named = Receiver::named(visible, name).and_then(|named| {
+                if spec.all_tenants {
+                    all_tenants::check_destination(name, named.creator)?;
+                }
+                Ok(named)
+            });
+            named.map_err(|error| error.map_field(|_| address_field(channel)))
         }
         ChannelAddress::Direct(protocol, address) => {
             let formats = spec.delivery_preferences.format_preferences.clone();

@@ -8,10 +8,11 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use clock::Timestamp;
-use domain::delivery::{DeliveryStatus, HistoryEntry};
+use distributor_api::subscription::ReportType;
+use domain::delivery::HistoryEntry;
 use domain::drone::DroneStatus;
-use domain::order::due_at;
 use domain::removed::Removed;
+use jiff::tz::TimeZone;
 use serde::Deserialize;
 use slo::report::Line;
 use slo::spec::Of;
@@ -21,6 +22,7 @@ use super::diagnostics::Diagnostics;
 use super::event::Inputs;
 use super::filter::Filter;
 use super::order::{event_of, timestamp};
+use super::order_table::{Order, OrderTable};
 use super::report::{Objective, OrderAtRisk, OrderCounts, Percentiles, Performance, Risks, Step, Steps};
 
 /// Most orders that are counted.
@@ -31,25 +33,6 @@ const CONDITION_TIME_MAX: Duration = Duration::from_mins(2);
 const NAMED_MAX: usize = 100;
 /// Most events that a report lists.
 const EVENTS_MAX: usize = 1_000;
-
-/// The fields of an order's record that reports use. Times are Unix seconds.
-#[derive(Debug, Clone, Deserialize)]
-struct Order {
-    id: String,
-    status: DeliveryStatus,
-    timestamp: f64,
-    assigned_at: Option<f64>,
-    picked_up_at: Option<f64>,
-    delivered_at: Option<f64>,
-    failed_at: Option<f64>,
-    cancelled_at: Option<f64>,
-    deadline: Option<f64>,
-    not_before: Option<f64>,
-    reference: Option<String>,
-    reason: Option<String>,
-    #[serde(default)]
-    history: Vec<HistoryEntry>,
-}
 
 /// The fields of a drone that reports use.
 #[derive(Debug, Deserialize)]
@@ -72,6 +55,9 @@ pub(crate) struct Tally<'a> {
     named: Vec<OrderAtRisk>,
     /// None unless they are collected.
     steps: Option<Steps>,
+    /// None unless it counts the orders of all tenants.
+    tenants: Option<BTreeMap<String, OrderCounts>>,
+    tables: BTreeMap<ReportType, OrderTable>,
     /// Whether orders that may belong to the period were removed from the KV.
     lacks_removed: bool,
     diagnostics: Diagnostics,
@@ -95,10 +81,34 @@ impl<'a> Tally<'a> {
             at_risk: 0,
             named: Vec::new(),
             steps: collects_steps.then(Steps::default),
+            tenants: None,
+            tables: BTreeMap::new(),
             lacks_removed: false,
             diagnostics: Diagnostics::default(),
             time_left: CONDITION_TIME_MAX,
         }
+    }
+
+    /// Names the tenant of each order, and counts each tenant's orders.
+    pub(crate) fn tell_tenants_apart(&mut self) {
+        self.tenants = Some(BTreeMap::new());
+    }
+
+    /// Lists the orders of each of these reports that is about orders.
+    pub(crate) fn list_orders(&mut self, kinds: &[ReportType], zone: &TimeZone) {
+        let is_about_orders =
+            |kind: &&ReportType| matches!(kind, ReportType::Performance | ReportType::Risk | ReportType::Collected);
+        let table = |kind: &ReportType| (*kind, OrderTable::new(zone.clone()));
+        self.tables = kinds.iter().filter(is_about_orders).map(table).collect();
+    }
+
+    /// The CSV of a report's orders. If some are left out, the diagnostics say so.
+    pub(crate) fn take_table(&mut self, kind: ReportType) -> Option<Vec<u8>> {
+        let table = self.tables.remove(&kind)?;
+        if let Some(warning) = table.warning() {
+            self.diagnostics.add_final(format!("{kind}: {warning}"));
+        }
+        Some(table.into_bytes())
     }
 
     pub(crate) fn note_removed(&mut self, removed: &Removed) {
@@ -129,45 +139,53 @@ impl<'a> Tally<'a> {
             return;
         };
         self.collect(&order, record);
-        if !self.meets(order.history.last(), record) {
-            return;
+        if self.meets(order.history.last(), record) {
+            self.judge(&order);
+            self.count(order);
         }
-        self.judge(&order);
+    }
+
+    fn count(&mut self, order: Order) {
         let period = self.period.clone();
         let happened = |at: Option<f64>| at.is_some_and(|sec| period.contains(&timestamp(sec)));
         #[expect(clippy::cast_possible_truncation, reason = "minutes for people")]
-        let minutes = |at: Option<f64>| {
-            at.filter(|_| happened(at))
-                .map(|at| ((at - due_at(order.timestamp, order.not_before)) / 60.0) as f32)
+        let minutes = |at: Option<f64>| at.filter(|_| happened(at)).map(|at| order.minutes_until(at) as f32);
+        let counts = OrderCounts {
+            placed: happened(Some(order.timestamp)).into(),
+            delivered: happened(order.delivered_at).into(),
+            failed: happened(order.failed_at).into(),
+            cancelled: happened(order.cancelled_at).into(),
+            late: (happened(order.delivered_at) && order.is_late()).into(),
+            open: order.status.is_open().into(),
         };
-        let (delivered, failed, cancelled) = (
-            happened(order.delivered_at),
-            happened(order.failed_at),
-            happened(order.cancelled_at),
-        );
-        let is_late = delivered
-            && order
-                .deadline
-                .is_some_and(|deadline| order.delivered_at > Some(deadline));
-        self.counts.placed += usize::from(happened(Some(order.timestamp)));
-        self.counts.delivered += usize::from(delivered);
-        self.counts.failed += usize::from(failed);
-        self.counts.cancelled += usize::from(cancelled);
-        self.counts.late += usize::from(is_late);
-        self.counts.open += usize::from(order.status.is_open());
+        self.counts += counts;
         self.minutes_to_a_drone.extend(minutes(order.assigned_at));
         self.minutes_to_the_customer.extend(minutes(order.delivered_at));
-        if failed || cancelled || is_late {
+        if counts != OrderCounts::default() || happened(order.assigned_at) {
+            self.add_row(ReportType::Performance, &order);
+            if let Some(tenants) = &mut self.tenants {
+                *tenants.entry(order.tenant().to_owned()).or_default() += counts;
+            }
+        }
+        if counts.failed + counts.cancelled + counts.late > 0 {
             self.at_risk += 1;
+            self.add_row(ReportType::Risk, &order);
             if self.named.len() < NAMED_MAX {
                 self.named.push(OrderAtRisk {
+                    tenant: self.tenants.is_some().then(|| order.tenant().to_owned()),
                     id: order.id,
                     reference: order.reference,
                     status: order.status,
                     reason: order.reason,
-                    late: is_late,
+                    late: counts.late > 0,
                 });
             }
+        }
+    }
+
+    fn add_row(&mut self, kind: ReportType, order: &Order) {
+        if let Some(table) = self.tables.get_mut(&kind) {
+            table.add(order);
         }
     }
 
@@ -176,6 +194,7 @@ impl<'a> Tally<'a> {
         if self.steps.is_none() {
             return;
         }
+        let mut has_step = false;
         for entry in &order.history {
             let (kind, at) = (event_of(entry), timestamp(entry.at));
             if self.period.contains(&at)
@@ -184,15 +203,20 @@ impl<'a> Tally<'a> {
                 && let Some(steps) = &mut self.steps
             {
                 steps.count += 1;
+                has_step = true;
                 if steps.events.len() < EVENTS_MAX {
                     steps.events.push(Step {
-                        kind,
+                        kind: kind.to_owned(),
+                        tenant: self.tenants.is_some().then(|| order.tenant().to_owned()),
                         timestamp: at,
                         id: order.id.clone(),
                         reference: order.reference.clone(),
                     });
                 }
             }
+        }
+        if has_step {
+            self.add_row(ReportType::Collected, order);
         }
     }
 
@@ -241,7 +265,7 @@ impl<'a> Tally<'a> {
     pub(crate) fn performance(&self, fleet: &[Drone]) -> Performance {
         let mut drones = BTreeMap::new();
         for drone in fleet {
-            *drones.entry(drone.status.name()).or_default() += 1;
+            *drones.entry(drone.status.name().to_owned()).or_default() += 1;
         }
         Performance {
             orders: self.counts,
@@ -249,6 +273,7 @@ impl<'a> Tally<'a> {
             minutes_to_the_customer: percentiles(&self.minutes_to_the_customer),
             objectives: self.verdicts().into_iter().map(objective).collect(),
             drones,
+            tenants: self.tenants.clone().unwrap_or_default(),
             complete: self.is_complete(),
         }
     }
@@ -282,7 +307,7 @@ fn objective(line: Line) -> Objective {
         orders: line.events,
         good_percent: line.good_percent.map(|percent| (percent * 10.0).floor() / 10.0),
         target_percent: line.objective.target_percent,
-        verdict: line.verdict.text(),
+        verdict: line.verdict.text().to_owned(),
     }
 }
 

@@ -12,7 +12,8 @@ use super::routing::Router;
 use crate::model::configuration::Configuration;
 use crate::model::distribution::{NewDistribution, Receiver, status_of};
 use crate::model::event::{Event, REPORT_DISTRIBUTED};
-use crate::model::report::{EventRouting, ReportData, ReportDistributed, ReportMetadata, SOURCE_SERVICE, period_of};
+use crate::model::report::{EventRouting, ReportData, ReportDistributed, ReportMetadata, SOURCE_SERVICE};
+use crate::model::report_file::ANY_SUBSCRIPTION;
 use crate::model::stored::{new_id, payload_json};
 use crate::model::vault::SealedText;
 use crate::store::distributions::{self, Watchers};
@@ -107,20 +108,17 @@ fn announce_report(
     watchers: &Watchers,
 ) -> Result<()> {
     let subscription = subscriptions::find_by_name(cx.tx, cx.vault, &watchers.owner, subscription_id)?;
-    let Some((subscription, report)) = subscription.zip(distributions::content(cx.tx, id)?) else {
+    let spec = subscription.as_ref().map(|subscription| &subscription.spec);
+    let report = distributions::content(cx.tx, id)?;
+    let Some(report) = report.filter(|_| spec.is_some() || subscription_id == ANY_SUBSCRIPTION) else {
         return Ok(());
     };
     let content = cx.vault.open_payload(report.payload)?;
     let payload = payload_json(&ReportDistributed {
         event_id: new_id(),
         timestamp: cx.now,
-        distribution: EventRouting::new(&report.data_type, Some(&subscription.spec)),
-        report_data: ReportData {
-            report_id: id,
-            report_type: &report.data_type,
-            report_period: period_of(&content),
-            file_size_bytes: content.len(),
-        },
+        distribution: EventRouting::new(&report.data_type, spec),
+        report_data: ReportData::new(id, &report.data_type, &content, spec),
         metadata: ReportMetadata {
             source_service: SOURCE_SERVICE,
             subscription_id,

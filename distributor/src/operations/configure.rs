@@ -15,8 +15,9 @@ use crate::model::configuration::EndpointCheck;
 use crate::model::destination::Destination;
 use crate::model::generation::Generation;
 use crate::model::rule::{self, RULES_MAX};
+use crate::model::subscription::StoredSubscription;
 use crate::model::task::Task;
-use crate::model::{due, subscription};
+use crate::model::{all_tenants, due, subscription};
 use crate::store::audit::Resource;
 use crate::store::{destinations, rules, subscriptions};
 
@@ -104,7 +105,9 @@ pub(crate) fn save_subscription(
         requested_creator,
         is_redirected,
     )?;
-    if action == AuditAction::Subscribe || is_redirected || old.as_ref().is_some_and(|old| old.creator != creator) {
+    all_tenants::check(spec, caller, creator)?;
+    let has_other_scope = |old: &StoredSubscription| old.creator != creator || old.spec.all_tenants != spec.all_tenants;
+    if action == AuditAction::Subscribe || is_redirected || old.as_ref().is_some_and(has_other_scope) {
         subscription::check_addresses(spec, creator, endpoints)?;
         let registered = destinations::subscribers(cx.tx, owner)?;
         for channel in &spec.delivery_preferences.channels {

@@ -118,6 +118,7 @@ pub(crate) fn send_test(cx: &mut Context<'_>, caller: &Caller, id: &DestinationI
         ..NewDistribution::new(&caller.tenant, &event, cx.now)
     };
     let receiver = Receiver {
+        presentation: None,
         name: destination.name,
         address: Address::Registered(destination.id),
         creator: destination.creator,

@@ -21,6 +21,7 @@ pub(crate) mod messages;
 pub(crate) mod notices;
 pub(crate) mod privacy;
 mod references;
+pub(crate) mod report_files;
 pub(crate) mod reports;
 pub(crate) mod routing;
 pub(crate) mod submit;

@@ -9,10 +9,11 @@ use super::context::Context;
 use super::routing::route_to_subscription;
 use crate::model::distribution::NewDistribution;
 use crate::model::event::Event;
+use crate::model::presentation::Source;
 use crate::model::report::Report;
 use crate::model::stored::payload_json;
 use crate::model::subscription::StoredSubscription;
-use crate::store::{destinations, distributions, streams};
+use crate::store::{destinations, distributions, report_files, streams};
 
 /// Stores a report with its deliveries, once for each `key`. Returns its id.
 pub(crate) fn send(
@@ -29,7 +30,13 @@ pub(crate) fn send(
     let payload = payload_json(report)?;
     let event = Event::new(report.kind.name(), cx.now, &payload, to.creator, chain);
     let registered = destinations::subscribers(cx.tx, &to.owner)?;
-    let receivers = route_to_subscription(cx, to, &event, &registered)?;
+    let mut receivers = route_to_subscription(cx, to, &event, &registered)?;
+    for presentation in receivers
+        .iter_mut()
+        .filter_map(|receiver| receiver.presentation.as_mut())
+    {
+        (presentation.source, presentation.all_tenants) = (Source::Report, report.all_tenants);
+    }
     if streams::open_since(cx.tx, &to.owner, cx.now)?.is_some() {
         streams::add(cx.tx, cx.vault, &to.owner, None, &event, cx.now)?;
     }
@@ -41,6 +48,9 @@ pub(crate) fn send(
         ..NewDistribution::new(&to.owner, &event, cx.now)
     };
     let id = distributions::insert(cx.tx, cx.vault, distribution, &receivers, cx.now)?;
+    if let Some(table) = &report.table {
+        report_files::insert(cx.tx, cx.vault, &id, table)?;
+    }
     if receivers.is_empty() {
         refresh(cx, &id)?;
     }

@@ -27,23 +27,32 @@ pub(crate) struct Submitted {
     pub(crate) is_new: bool,
 }
 
+impl Submitted {
+    /// What an earlier request with this key has stored. Fails if that had another body.
+    pub(super) fn find(cx: &mut Context<'_>, caller: &Caller, idempotency: &Idempotency) -> Result<Option<Self>> {
+        let Some(key) = &idempotency.key else { return Ok(None) };
+        let Some(earlier) = distributions::find_by_key(cx.tx, &caller.tenant, key)? else {
+            return Ok(None);
+        };
+        if earlier.body_hash.as_ref() != Some(&idempotency.hash) {
+            return Err(Error::key_reused(earlier.id));
+        }
+        Ok(Some(Self {
+            id: earlier.id,
+            deliveries: earlier.deliveries,
+            is_new: false,
+        }))
+    }
+}
+
 pub(crate) fn submit(
     cx: &mut Context<'_>,
     caller: &Caller,
     submission: &Submission,
     idempotency: &Idempotency,
 ) -> Result<Submitted> {
-    if let Some(key) = &idempotency.key
-        && let Some(earlier) = distributions::find_by_key(cx.tx, &caller.tenant, key)?
-    {
-        if earlier.body_hash.as_ref() != Some(&idempotency.hash) {
-            return Err(Error::key_reused(earlier.id));
-        }
-        return Ok(Submitted {
-            id: earlier.id,
-            deliveries: earlier.deliveries,
-            is_new: false,
-        });
+    if let Some(earlier) = Submitted::find(cx, caller, idempotency)? {
+        return Ok(earlier);
     }
     let router = Router::load(cx, &caller.tenant, submission.is_published())?;
     let submitted = store(cx, caller, &router, submission, Origin::Request(idempotency))?;
@@ -144,7 +153,7 @@ fn store(
         router.route(cx, &event)?
     } else {
         Routing {
-            receivers: receivers(submission, &router.destinations, cx.vault)?,
+            receivers: receivers(submission.targets(), &router.destinations, cx.vault)?,
             ..Routing::default()
         }
     };

@@ -4,8 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_common::TenantId;
 use clock::Timestamp;
 use db::{Database, DbError};
+use distributor_api::Creator;
 use distributor_api::subscription::ReportType;
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, DUE_PREFIX, REMOVED_DELIVERIES};
 use error::{Cause, Error, Result};
@@ -20,7 +22,9 @@ use crate::model::diagnostics::Diagnostics;
 use crate::model::filter::Filter;
 use crate::model::order::{LOOK_BACK, key_of_time};
 use crate::model::page::Page;
-use crate::model::report::{Content, Period, Report};
+use crate::model::report::{Audit, AuditLine, Content, Missed, Period, Report};
+use crate::model::report_file::File;
+use crate::model::spreadsheet::CSV_TYPE;
 use crate::model::subscription::StoredSubscription;
 use crate::model::tally::Tally;
 use crate::store::audit;
@@ -48,6 +52,11 @@ fn unavailable(cause: impl Into<Cause>) -> Error {
     Error::from(DbError::Unavailable(cause.to_string())).with_cause(cause)
 }
 
+/// Whether an order is of this tenant. None stands for all tenants.
+fn is_of(order: &str, owner: Option<&TenantId>) -> bool {
+    owner.is_none_or(|owner| belongs_to(order, owner))
+}
+
 impl Generator {
     pub(crate) fn new(kv: Kv, db: Database, objectives: Spec) -> Self {
         Self {
@@ -71,17 +80,22 @@ impl Generator {
         let has = |wanted: &[ReportType]| kinds.iter().any(|kind| wanted.contains(kind));
         let filter = Filter::new(&to.spec.filters);
         let mut tally = Tally::new(&self.objectives, &filter, period.clone(), has(&[Collected]));
+        let presentation = to.presentation();
+        // None stands for all tenants.
+        let owner = Some(&to.owner).filter(|_| !presentation.all_tenants);
+        if owner.is_none() {
+            tally.tell_tenants_apart();
+        }
+        if presentation.has_order_table() {
+            tally.list_orders(kinds, &presentation.zone());
+        }
         if has(&[Performance, Risk, Collected]) {
-            self.count(&mut tally, &to.owner, period.start - LOOK_BACK..period.end)
+            self.count(&mut tally, owner, period.start - LOOK_BACK..period.end)
                 .await?;
         } else if has(&[Alert]) {
             // Older orders have met or missed their objectives before.
-            self.count(
-                &mut tally,
-                &to.owner,
-                period.start - self.longest_objective()..period.end,
-            )
-            .await?;
+            self.count(&mut tally, owner, period.start - self.longest_objective()..period.end)
+                .await?;
         }
         let mut fleet = Vec::new();
         if to.owner.as_str() == DEFAULT_TENANT && !to.creator.is_customer() && has(&[Performance, Risk]) {
@@ -93,34 +107,48 @@ impl Generator {
             let content = match kind {
                 Performance => Content::Performance(tally.performance(&fleet)),
                 Risk => Content::Risk(tally.risks(&fleet)),
-                Alert => Content::Alert {
+                Alert => Content::Alert(Missed {
                     missed: tally.missed_objectives(),
-                },
+                }),
                 Collected => Content::Steps(tally.take_steps()),
-                Compliance => {
-                    let (owner, reader, period) = (to.owner.clone(), to.creator, period.clone());
-                    let entries = self
-                        .db
-                        .read(move |tx| audit::list(tx, &owner, reader, &period, Page::LARGEST));
-                    Content::Compliance {
-                        entries: entries.await.map_err(unavailable)?,
-                    }
-                }
+                Compliance => Content::Compliance(self.audit(owner.cloned(), to.creator, period.clone()).await?),
                 Generated => Content::Empty {},
             };
+            let table = tally.take_table(kind).map(|bytes| File {
+                name: format!("{kind}.csv"),
+                content_type: CSV_TYPE.to_owned(),
+                bytes,
+            });
             let (from, to, warnings) = (period.start, period.end, tally.diagnostics().warnings().to_vec());
             reports.push(Report {
                 kind,
                 content,
                 period: Period { from, to },
                 warnings,
+                all_tenants: owner.is_none(),
+                table,
             });
         }
         Ok((reports, tally.diagnostics().clone()))
     }
 
+    /// The newest entries of a period that `reader` may see.
+    async fn audit(&self, owner: Option<TenantId>, reader: Creator, period: Range<Timestamp>) -> Result<Audit> {
+        let entries = self.db.read(move |tx| match &owner {
+            None => audit::list_of_all_tenants(tx, &period, Page::LARGEST),
+            Some(owner) => audit::list(tx, owner, reader, &period, Page::LARGEST).map(|entries| {
+                entries
+                    .into_iter()
+                    .map(|entry| AuditLine { entry, tenant: None })
+                    .collect()
+            }),
+        });
+        let entries = entries.await.map_err(unavailable)?;
+        Ok(Audit { entries })
+    }
+
     /// Counts a tenant's orders that were placed between two times, or earlier but not due before.
-    async fn count(&self, tally: &mut Tally<'_>, owner: &str, placed: Range<Timestamp>) -> Result<()> {
+    async fn count(&self, tally: &mut Tally<'_>, owner: Option<&TenantId>, placed: Range<Timestamp>) -> Result<()> {
         if let Some(removed) = self.kv.get(REMOVED_DELIVERIES).await.map_err(unavailable)? {
             tally.note_removed(&removed.value);
         }
@@ -132,7 +160,7 @@ impl Generator {
             after.clone_from(&page.next);
             for order in page
                 .into_good()
-                .filter(|item| item.key < end && belongs_to(item.value.get(), owner))
+                .filter(|item| item.key < end && is_of(item.value.get(), owner))
             {
                 tally.add(order.value.get());
                 // A condition may take milliseconds for each order, and requests share this thread.
@@ -146,7 +174,7 @@ impl Generator {
     }
 
     /// Counts a tenant's orders that were placed before `start` for a time after it.
-    async fn count_scheduled(&self, tally: &mut Tally<'_>, owner: &str, start: Timestamp) -> Result<()> {
+    async fn count_scheduled(&self, tally: &mut Tally<'_>, owner: Option<&TenantId>, start: Timestamp) -> Result<()> {
         let first_counted = key_of_time(start);
         let mut after = Some(keys::due(start.as_millis() as f64 / 1_000.0, ""));
         while let Some(from) = after.take().filter(|_| tally.has_room()) {
@@ -159,7 +187,7 @@ impl Generator {
             let earlier: Vec<String> = records.filter(|key| *key < first_counted).collect();
             for found in self.kv.get_many::<Box<RawValue>>(earlier).await.map_err(unavailable)? {
                 let order = found.map_err(unavailable)?;
-                if let Some(order) = order.filter(|order| belongs_to(order.value.get(), owner)) {
+                if let Some(order) = order.filter(|order| is_of(order.value.get(), owner)) {
                     tally.add(order.value.get());
                     tokio::task::yield_now().await;
                 }

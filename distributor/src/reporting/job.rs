@@ -84,7 +84,9 @@ pub(crate) fn record(cx: &mut Context<'_>, job: &Job, generated: &Generated) -> 
     let next = due::next(&stored, !generated.reports.is_empty(), cx.now)?;
     let outcome = next.map_or(Outcome::Done, |at| Outcome::Later(at.as_millis()));
     let settled = settle(cx.tx, job, &outcome, cx.now)?;
-    for report in &generated.reports {
+    // The subscription may have been handed to a customer while they were generated.
+    let is_allowed = |report: &&Report| !report.all_tenants || stored.presentation().all_tenants;
+    for report in generated.reports.iter().filter(is_allowed) {
         let key = format!("{id}-{}-{}", cx.now.as_millis(), report.kind);
         reports::send(cx, &stored, report, &key, &generated.chain)?;
     }

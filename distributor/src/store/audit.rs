@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{Json, Transaction, columns, params};
+use db::{Json, Transaction, columns, params, select};
 use distributor_api::audit::{AuditAction, AuditDetails, AuditEntry, ResourceType};
 use distributor_api::{Creator, DestinationId, DistributionId};
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,7 @@ use super::Result;
 use super::lookup::prefer_indexes;
 use crate::model::destination::Destination;
 use crate::model::page::Page;
+use crate::model::report::AuditLine;
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::task::SubscriptionKey;
 
@@ -47,6 +48,7 @@ struct NewEntry<'a> {
 /// Read as text, so that one entry of a newer release, or a damaged one, does not hide all others.
 #[derive(Debug, Deserialize)]
 struct AuditRow {
+    owner: String,
     created_at: Timestamp,
     action: String,
     resource_type: String,
@@ -111,14 +113,35 @@ pub(crate) fn list(
         &query,
         params![owner, period.start, period.end, page.limit, page.offset],
     )?;
-    let entry = |row: AuditRow| AuditEntry {
+    Ok(rows.into_iter().map(entry).collect())
+}
+
+/// The entries of all tenants in a period, newest first.
+pub(crate) fn list_of_all_tenants(
+    tx: &mut dyn Transaction,
+    period: &Range<Timestamp>,
+    page: Page,
+) -> Result<Vec<AuditLine>> {
+    let query = select!(
+        AuditRow,
+        "FROM audit_log WHERE created_at >= $1 AND created_at < $2 ORDER BY created_at DESC, id DESC LIMIT $3 OFFSET $4"
+    );
+    let rows = tx.query_as(query, params![period.start, period.end, page.limit, page.offset])?;
+    let line = |row: AuditRow| AuditLine {
+        tenant: Some(row.owner.clone()),
+        entry: entry(row),
+    };
+    Ok(rows.into_iter().map(line).collect())
+}
+
+fn entry(row: AuditRow) -> AuditEntry {
+    AuditEntry {
         at: row.created_at,
         action: row.action,
         resource_type: row.resource_type,
         resource_id: row.resource_id,
         details: serde_json::from_str(&row.details).unwrap_or_default(),
-    };
-    Ok(rows.into_iter().map(entry).collect())
+    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::ops::Range;
 use api_common::TenantId;
 use api_common::chain::Chain;
 use clock::Timestamp;
-use db::{Transaction, params, select};
+use db::{Json, Transaction, params, select};
 use distributor_api::distribution::DeliveryStatus;
 use distributor_api::{Creator, DeliveryId, DestinationId, DistributionId, Priority};
 use jobs::{NewTask, ON_HOLD, queue};
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::Result;
 use crate::model::configuration::Configuration;
 use crate::model::distribution::{Address, NewDistribution, Receiver, TIMEOUT_DEFAULT};
+use crate::model::presentation::Presentation;
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::task::Task;
 use crate::model::vault::{Sealed, StoredPayload};
@@ -30,6 +31,7 @@ struct NewDelivery<'a> {
     target: Option<&'a Sealed<Configuration>>,
     status: DeliveryStatus,
     attempts: u32,
+    presentation: Option<Json<&'a Presentation>>,
     #[serde(with = "null_as_default")]
     creator: Creator,
 }
@@ -48,6 +50,7 @@ pub(super) fn insert(tx: &mut dyn Transaction, of: &NewDistribution<'_>, to: &Re
         target,
         status: DeliveryStatus::Pending,
         attempts: 0,
+        presentation: to.presentation.as_ref().map(Json),
         creator: to.creator,
     };
     tx.insert("distribution_deliveries", &delivery)?;
@@ -79,6 +82,9 @@ fn job_priority(priority: Priority) -> jobs::Priority {
 /// What an attempt needs of a delivery and its distribution.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Outgoing {
+    pub(crate) distribution_id: DistributionId,
+    pub(crate) presentation: Option<Json<Presentation>>,
+    pub(crate) reached: Option<Json<Vec<String>>>,
     pub(crate) destination_id: Option<DestinationId>,
     pub(crate) target: Option<Sealed<Configuration>>,
     #[serde(with = "null_as_default")]
@@ -99,7 +105,7 @@ pub(crate) struct Outgoing {
 pub(crate) fn outgoing(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Outgoing>> {
     tx.query_opt(
         "SELECT destination_id, target, d.creator, is_test, data_type, created_at, sequence, max_retries, chain, payload,
-             j.priority, order_id
+             j.priority, order_id, d.distribution_id, presentation, reached
          FROM distribution_deliveries AS d
          JOIN distribution_jobs AS j ON j.id = d.distribution_id
          JOIN distribution_payloads AS p ON p.distribution_id = j.id
@@ -172,6 +178,15 @@ fn last_attempt(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<i64> {
              SELECT max(attempt_number) AS number FROM distribution_attempts WHERE delivery_id = $1
              UNION ALL SELECT attempts FROM distribution_deliveries WHERE id = $1) AS numbers",
         params![id],
+    )
+}
+
+/// Stores which recipients have a mail that others still lack.
+pub(crate) fn set_reached(tx: &mut dyn Transaction, id: &DeliveryId, recipients: &[String]) -> Result<()> {
+    let recipients = (!recipients.is_empty()).then_some(Json(recipients));
+    tx.send(
+        "UPDATE distribution_deliveries SET reached = $2 WHERE id = $1",
+        params![id, recipients],
     )
 }
 

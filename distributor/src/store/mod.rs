@@ -19,6 +19,7 @@ pub(crate) mod messages;
 pub(crate) mod orders;
 pub(crate) mod privacy;
 pub(crate) mod receiver_table;
+pub(crate) mod report_files;
 pub(crate) mod retention;
 pub(crate) mod rules;
 pub(crate) mod secrets;
@@ -41,6 +42,7 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
     include_str!("../../migrations/0009_keys_callback_secrets.sql"),
     include_str!("../../migrations/0010_messages_lists.sql"),
     include_str!("../../migrations/0011_sequences_delivery_health.sql"),
+    include_str!("../../migrations/0012_report_files.sql"),
 ]);
 
 /// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.

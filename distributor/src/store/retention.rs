@@ -90,6 +90,7 @@ pub(crate) fn delete_distribution(tx: &mut dyn Transaction, id: &DistributionId)
         "DELETE FROM distribution_attempts WHERE delivery_id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)",
         "DELETE FROM distribution_deliveries WHERE distribution_id = $1",
         "DELETE FROM distribution_payloads WHERE distribution_id = $1",
+        "DELETE FROM report_files WHERE distribution_id = $1",
         "DELETE FROM distribution_jobs WHERE id = $1",
     ] {
         tx.send(statement, params![id])?;

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use super::creators::{check_quota, hidden_from};
 use crate::model::caller::Caller;
 use crate::model::generation::Generation;
+use crate::model::presentation::Layout;
 use crate::model::stored::{new_id, null_as_default, unless_default};
 use crate::model::subscription::{Listener, StoredSubscription, follows_orders, is_listening};
 use crate::model::task::{SubscriptionKey, Task};
@@ -32,6 +33,8 @@ struct SubscriptionRow {
     chain: Chain,
     #[serde(with = "null_as_default")]
     event_generation: Generation,
+    #[serde(with = "null_as_default")]
+    layout: Layout,
 }
 
 impl SubscriptionRow {
@@ -46,6 +49,7 @@ impl SubscriptionRow {
             created_at: self.created_at,
             chain: self.chain,
             generation: self.event_generation,
+            layout: self.layout,
         })
     }
 }
@@ -63,10 +67,11 @@ pub(crate) fn save(
     let (new_id, name): (SubscriptionKey, _) = (new_id(), &spec.subscription_id);
     let id: Option<SubscriptionKey> = tx.query_opt(
         "INSERT INTO report_subscriptions AS stored (id, owner, subscription_id, subscriber_id, is_listening, follows_orders,
-             body, told_until, created_at, creator, event_generation)
-         VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $8, $9, $11)
+             layout, body, told_until, created_at, creator, event_generation)
+         VALUES ($1, $2, $3, $4, $5, $6, 'dated', $7, $8, $8, $9, $11)
          ON CONFLICT (owner, subscription_id) DO UPDATE SET subscriber_id = excluded.subscriber_id,
              is_listening = excluded.is_listening, follows_orders = excluded.follows_orders, body = excluded.body,
+             layout = excluded.layout,
              creator = excluded.creator, event_generation = excluded.event_generation, chain = NULL, warnings = NULL, warned_at = NULL,
              created_at = CASE WHEN stored.is_listening = 0 AND excluded.is_listening = 1 THEN $8 ELSE stored.created_at END
          WHERE stored.creator IS DISTINCT FROM $10 RETURNING id",

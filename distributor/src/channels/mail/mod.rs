@@ -1,5 +1,6 @@
 //! Sends e-mail through the operator's mail server.
 
+mod recipients;
 mod server;
 
 use std::path::Path;
@@ -7,20 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use distributor_api::subscription::Format;
 use http::StatusCode;
 use lettre::Address;
-use lettre::message::header::ContentType;
-use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
+use lettre::address::Envelope;
+use lettre::message::header::{ContentTransferEncoding, ContentType};
+use lettre::message::{Attachment, Body, Mailbox, MultiPart, SinglePart};
 use lettre::transport::smtp::Error;
 use outbound::Reply;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use self::server::{Server, own_name};
-use super::failure::{Failure, bad_endpoint};
+use super::failure::Failure;
 use super::message::{Message, done};
-use super::readable;
+use super::report;
 
 /// Timeout for a connection: waiting for a free one, TLS and login.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -58,9 +59,19 @@ impl Mailer {
         })
     }
 
-    /// Sends a webhook body as an e-mail.
+    /// Sends a message to the recipients who do not have it yet.
     pub(super) async fn send(&self, message: &Message) -> Result<Reply, Failure> {
-        let mail = self.compose(message)?;
+        let to = recipients::parse(&message.configuration.endpoint)?;
+        let lacks_it = |address: &&Address| !message.reached.contains(&recipients::fingerprint(address));
+        let waiting: Vec<Address> = to.iter().filter(lacks_it).cloned().collect();
+        if waiting.is_empty() {
+            return Ok(done(
+                StatusCode::OK,
+                "all recipients got it in earlier attempts",
+                Duration::ZERO,
+            ));
+        }
+        let envelope = Envelope::new(Some(self.from.email.clone()), waiting).map_err(unusable)?;
         let begun = Instant::now();
         let connecting = async { (self.connections.acquire().await, self.server.connect().await) };
         let (_permit, connection) = timeout(CONNECT_TIMEOUT, connecting)
@@ -68,46 +79,55 @@ impl Mailer {
             .map_err(|_| Failure::Outage(too_slow(CONNECT_TIMEOUT)))?;
         // A failed handshake or login is not the message's fault, whatever its code, and the operator can fix it.
         let mut connection = connection.map_err(|error| Failure::Outage(format!("the mail server: {error}")))?;
-        let response = timeout(SEND_TIMEOUT, connection.send(mail.envelope(), &mail.formatted()))
+        // It is built only now, so that mails which wait for a connection hold no copies of their files.
+        let mail = self.compose(message, to)?.formatted();
+        let response = timeout(SEND_TIMEOUT, recipients::send(&mut connection, &envelope, &mail))
             .await
-            .map_err(|_| Failure::Timeout(too_slow(SEND_TIMEOUT)))?
-            .map_err(|error| classify(&error))?;
+            .map_err(|_| Failure::Timeout(too_slow(SEND_TIMEOUT)))?;
         let took = begun.elapsed();
-        // The server has accepted the message, whatever happens to `QUIT`.
+        // The server's response holds, whatever happens to `QUIT`.
         let _ = timeout(QUIT_TIMEOUT, connection.abort()).await;
+        let response = response?;
         let status = StatusCode::from_u16(response.code().into()).unwrap_or_default();
         Ok(done(status, &response.message().collect::<Vec<_>>().join("\n"), took))
     }
 
     /// Builds the e-mail. Retries have the same `Message-ID`, so mail clients show only one copy.
-    fn compose(&self, message: &Message) -> Result<lettre::Message, Failure> {
-        let (body, configuration) = (&message.body, &message.configuration);
-        let subject = readable::one_line(&message.kind);
-        let unusable = |error: &dyn std::fmt::Display| Failure::Permanent(error.to_string());
-        let to: Address = configuration.endpoint.parse().map_err(|error| unusable(&error))?;
-        let mut readable = MultiPart::alternative().singlepart(SinglePart::plain(readable::text(body)));
-        if configuration.formats.contains(&Format::Html) {
-            readable = readable.singlepart(SinglePart::html(readable::html(body)));
+    fn compose(&self, message: &Message, to: Vec<Address>) -> Result<lettre::Message, Failure> {
+        let mut readable = MultiPart::alternative().singlepart(SinglePart::plain(report::text(message)));
+        if let Some(html) = report::html(message) {
+            readable = readable.singlepart(SinglePart::html(html));
         }
         let mut content = MultiPart::mixed().multipart(readable);
-        if configuration.formats.contains(&Format::Csv) {
-            let table = Attachment::new(format!("{subject}.csv"));
-            content = content.singlepart(table.body(readable::csv(body), ContentType::TEXT_PLAIN));
+        if let Some((name, csv)) = report::flat_csv(message) {
+            content = content.singlepart(Attachment::new(name).body(csv, ContentType::TEXT_PLAIN));
         }
-        lettre::Message::builder()
-            .from(self.from.clone())
-            .to(Mailbox::new(None, to))
-            .subject(subject)
+        for file in report::attachments(message) {
+            // Mail servers may change the line ends of any other encoding.
+            let body =
+                Body::new_with_encoding(file.bytes, ContentTransferEncoding::Base64).expect("base64 holds any bytes");
+            let content_type = ContentType::parse(&file.content_type).map_err(unusable)?;
+            content = content.singlepart(Attachment::new(file.name).body(body, content_type));
+        }
+        let builder = lettre::Message::builder().from(self.from.clone());
+        let builder = to
+            .into_iter()
+            .fold(builder, |builder, address| builder.to(Mailbox::new(None, address)));
+        builder
+            .subject(report::subject(message))
             .message_id(Some(format!("<{}@dronedispatch>", message.id)))
             .multipart(content)
-            .map_err(|error| unusable(&error))
+            .map_err(unusable)
     }
 }
 
-/// Validates an e-mail address.
-pub(super) fn check(address: &str) -> error::Result<()> {
-    let parsed = address.parse::<Address>().map(drop);
-    parsed.map_err(|error| bad_endpoint(format!("{address:?} is no e-mail address: {error}")))
+/// Validates a list of e-mail addresses.
+pub(super) fn check(addresses: &str) -> error::Result<()> {
+    recipients::parse(addresses).map(drop)
+}
+
+fn unusable(error: impl std::fmt::Display) -> Failure {
+    Failure::Permanent(error.to_string())
 }
 
 fn too_slow(limit: Duration) -> String {
@@ -118,8 +138,6 @@ fn too_slow(limit: Duration) -> String {
 fn classify(error: &Error) -> Failure {
     let text = format!("the mail server: {error}");
     match error.status().map(u16::from) {
-        // The server lacks an extension that the address needs.
-        None if error.is_client() => Failure::Permanent(text),
         // 421: the server is closing the connection.
         None | Some(421) => Failure::Outage(text),
         Some(550..=559) => Failure::Permanent(text),

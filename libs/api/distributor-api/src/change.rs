@@ -82,6 +82,7 @@ pub struct SubscriptionChange {
     pub filters: Option<FiltersChange>,
     pub status: Option<SubscriptionStatus>,
     pub creator: Option<Creator>,
+    pub all_tenants: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

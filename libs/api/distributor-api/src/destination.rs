@@ -154,13 +154,15 @@ pub struct ConfigurationChange {
     /// For S3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<String>,
-    /// For SFTP: the server's public key, as OpenSSH writes it.
+    /// For S3, with temporary keys. A new `access_key` without it, or an empty text, removes it.
+    pub session_token: Option<String>,
+    /// For SFTP: the server's public keys, as `ssh-keyscan` prints them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_key: Option<String>,
     /// For SFTP, Kafka and JDBC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// For SFTP, instead of a password, in OpenSSH's format.
+    /// For SFTP, instead of a password, in OpenSSH's format or PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private_key: Option<String>,
 }

@@ -16,6 +16,7 @@ pub mod health;
 pub mod message;
 pub mod ownership;
 pub mod privacy;
+pub mod report_file;
 pub mod rule;
 mod schema;
 pub mod secret;

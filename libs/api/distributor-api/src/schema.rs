@@ -35,10 +35,10 @@ pub(crate) struct Url(
 /// Its form depends on the protocol:
 ///
 /// - `REST`, `SLACK`: `https://HOST/PATH`
-/// - `EMAIL`: an e-mail address
+/// - `EMAIL`: e-mail addresses, separated by commas
 /// - `AMQP`: `EXCHANGE/ROUTING_KEY`, or the name of a queue
 /// - `S3`: `https://SERVER/BUCKET/FOLDER`
-/// - `SFTP`: `sftp://USER@SERVER/FOLDER`
+/// - `SFTP`: `sftp://USER@SERVER/FOLDER`, or `/~/FOLDER` below the home
 /// - `KAFKA`: `kafkas://HOST:PORT/TOPIC`, or `kafka://…` without TLS
 /// - `JDBC`: `jdbc:postgresql://HOST/DATABASE?user=USER&table=TABLE` or `postgres://USER@HOST/DATABASE?table=TABLE`
 /// - `MOBILE_PUSH`: `https://SERVER/TOPIC` of ntfy

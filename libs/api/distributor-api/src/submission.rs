@@ -46,7 +46,7 @@ pub struct Submission {
     pub options: SubmissionOptions,
 }
 
-fn some_objects<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Vec<Target>>, D::Error> {
+pub(crate) fn some_objects<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Vec<Target>>, D::Error> {
     objects(field).map(Some)
 }
 

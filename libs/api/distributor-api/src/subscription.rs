@@ -54,7 +54,7 @@ named_enum! {
 }
 
 named_enum! {
-    /// How reports reach the subscriber. `DASHBOARD_NOTIFICATION` is the stream. The address of `SFTP` names a registered
+    /// How reports reach the subscriber. `DASHBOARD_NOTIFICATION` is the stream. The address of `SFTP` or `S3` names a registered
     /// destination, which has the server and the login.
     // With doc comments on the variants, the schema of a map would not list its keys.
     pub enum Channel {
@@ -64,19 +64,22 @@ named_enum! {
         Sftp = "SFTP",
         DashboardNotification = "DASHBOARD_NOTIFICATION",
         MobilePush = "MOBILE_PUSH",
+        S3 = "S3",
     }
 }
 
-/// What an e-mail carries in addition to plain text.
+/// A format of reports. An e-mail has plain text and all listed formats. SFTP and S3 get the first, or else JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Format {
-    /// Plain text only.
+    /// Plain text.
     Text,
-    /// An HTML table.
+    /// A page with figures and tables.
     Html,
-    /// A CSV attachment.
+    /// A table with one row per order.
     Csv,
+    /// The message that a webhook gets.
+    Json,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -106,6 +109,9 @@ pub struct Subscription {
     pub status: SubscriptionStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub creator: Option<Creator>,
+    /// Its reports count the orders of all tenants. Only for staff of the tenant `default`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_tenants: bool,
 }
 
 impl Subscription {
@@ -144,7 +150,7 @@ pub struct DeliveryPreferences {
     pub timezone: String,
     #[serde(default)]
     pub format_preferences: Vec<Format>,
-    /// The address of each channel: an e-mail address, a URL, or the name of a registered destination.
+    /// The address of each channel: e-mail addresses with commas between them, a URL, or the name of a registered destination.
     /// `DASHBOARD_NOTIFICATION` needs none, and ignores one with a warning.
     #[serde(default)]
     #[schemars(with = "BTreeMap<Channel, Address>")]
@@ -187,6 +193,7 @@ pub struct AcceptedReport {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct ReportDelivery {
     pub delivery_id: DeliveryId,
+    /// `*` for a submitted file that names no subscription.
     pub subscription_id: String,
     pub report_id: DistributionId,
     /// The channel, or the name of the destination that is its address.

@@ -1,43 +1,38 @@
 //! Files on a server, over SFTP.
 
+mod keys;
+
 use std::sync::Arc;
 use std::time::Instant;
 
 use http::StatusCode;
 use outbound::{Outbound, Reply};
-use russh::Disconnect;
-use russh::client::{self, AuthResult, Handle, Handler};
-use russh::keys::{Algorithm, PrivateKey, PrivateKeyWithHashAlg, PublicKey, PublicKeyOrCertificate, decode_secret_key};
+use russh::client::{self, AuthResult, Handle};
+use russh::keys::{HashAlg, PrivateKey, PrivateKeyWithHashAlg};
+use russh::{AlgorithmKind, Disconnect};
 use russh_sftp::client::SftpSession;
+use russh_sftp::client::fs::File;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use url::Url;
 
+use self::keys::{HostKeys, private_key};
 use super::failure::{Failure, bad_endpoint};
 use super::message::{ATTEMPT_TIMEOUT, Message, done};
+use super::report;
 use crate::model::configuration::Configuration;
 
 /// The port of SSH.
 const PORT: u16 = 22;
-
-/// Accepts only the server whose key is known.
-struct PinnedHostKey(PublicKey);
-
-impl Handler for PinnedHostKey {
-    type Error = russh::Error;
-
-    async fn check_server_key(&mut self, shown: &PublicKeyOrCertificate) -> Result<bool, Self::Error> {
-        Ok(matches!(shown, PublicKeyOrCertificate::PublicKey { key, .. } if key.key_data() == self.0.key_data()))
-    }
-}
 
 /// The server, folder and login for an upload.
 pub(super) struct Target {
     host: String,
     port: u16,
     user: String,
+    /// It ends with a slash, or is empty. Without a slash in front it is below the home.
     folder: String,
-    host_key: PublicKey,
+    host_keys: HostKeys,
     login: Login,
 }
 
@@ -61,32 +56,22 @@ impl Target {
                 .decode_utf8_lossy()
                 .into_owned()
         };
-        let host_key = PublicKey::from_openssh(configuration.host_key.as_deref().unwrap_or_default())
-            .ok()
-            .filter(|key| key.algorithm() == Algorithm::Ed25519)
-            .ok_or_else(|| {
-                bad_endpoint(
-                    "host_key: expected the server's key as `ssh-keyscan -t ed25519` shows it, ssh-ed25519 AAAA…",
-                )
-            })?;
+        let host_keys = HostKeys::parse(configuration.host_key.as_deref().unwrap_or_default())?;
         let login = match (&configuration.private_key, &configuration.password) {
-            (Some(key), _) => {
-                let key = decode_secret_key(key, None)
-                    .ok()
-                    .filter(|key| key.algorithm() == Algorithm::Ed25519);
-                let expected =
-                    "private_key: expected an Ed25519 key without a password, as `ssh-keygen -t ed25519` writes it";
-                Login::Key(Arc::new(key.ok_or_else(|| bad_endpoint(expected))?))
-            }
+            (Some(key), _) => Login::Key(Arc::new(private_key(key)?)),
             (None, Some(password)) => Login::Password(password.clone()),
             (None, None) => return Err(bad_endpoint("password or private_key is needed too")),
         };
+        let folder = format!("{}/", decoded(url.path()).trim_end_matches('/'));
         Ok(Self {
             port: url.port().unwrap_or(PORT),
             user: decoded(url.username()),
-            folder: decoded(url.path()).trim_end_matches('/').to_owned(),
+            folder: folder
+                .strip_prefix("/~/")
+                .map_or(&*folder, |below| below.trim_start_matches('/'))
+                .to_owned(),
             host,
-            host_key,
+            host_keys,
             login,
         })
     }
@@ -110,18 +95,32 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Fa
 }
 
 /// Connects and logs in. A failure here is an outage: no message could be sent, and the server's operator can fix it.
-async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<PinnedHostKey>, SftpSession), Failure> {
+async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<HostKeys>, SftpSession), Failure> {
     let stream = http.connect(&target.host, target.port).await?;
     let broken = |error: &dyn std::fmt::Display| Failure::Outage(format!("SFTP: {error}"));
-    let known = PinnedHostKey(target.host_key.clone());
-    let session = client::connect_stream(Arc::default(), stream, known).await;
+    let mut config = client::Config::default();
+    config.preferred.key = target.host_keys.algorithms().into();
+    let session = client::connect_stream(Arc::new(config), stream, target.host_keys.clone()).await;
     let mut session = session.map_err(|error| match error {
-        russh::Error::UnknownKey => Failure::Outage("the server has another key than host_key".to_owned()),
+        russh::Error::UnknownKey
+        | russh::Error::NoCommonAlgo {
+            kind: AlgorithmKind::Key,
+            ..
+        } => Failure::Outage("the server has another key than host_key".to_owned()),
         error => broken(&error),
     })?;
     let login = match &target.login {
         Login::Key(key) => {
-            let key = PrivateKeyWithHashAlg::new(Arc::clone(key), None);
+            let mut hash = None;
+            if key.algorithm().is_rsa() {
+                // Without a hash, RSA would sign with SHA-1, which servers reject.
+                let offered = session
+                    .best_supported_rsa_hash()
+                    .await
+                    .map_err(|error| broken(&error))?;
+                hash = offered.flatten().or(Some(HashAlg::Sha256));
+            }
+            let key = PrivateKeyWithHashAlg::new(Arc::clone(key), hash);
             session.authenticate_publickey(&target.user, key).await
         }
         Login::Password(password) => session.authenticate_password(&target.user, password).await,
@@ -147,11 +146,12 @@ async fn write(http: &Outbound, message: &Message) -> Result<String, Failure> {
     let target = Target::new(&message.configuration)?;
     let (session, sftp) = connect(http, &target).await?;
     let broken = |error: &dyn std::fmt::Display| Failure::Rejected(format!("SFTP: {error}"));
-    let name = format!("{}/{}", target.folder, message.file_name());
+    let upload = report::upload(message);
+    let name = format!("{}{}", target.folder, upload.name);
     let part = format!("{name}.part");
-    let mut file = sftp.create(&part).await.map_err(|error| broken(&error))?;
+    let mut file = create(&sftp, &part).await?;
     let written = async {
-        file.write_all(message.body.as_bytes()).await?;
+        file.write_all(&upload.bytes).await?;
         file.shutdown().await
     };
     written.await.map_err(|error| broken(&error))?;
@@ -162,4 +162,25 @@ async fn write(http: &Outbound, message: &Message) -> Result<String, Failure> {
     }
     drop(session.disconnect(Disconnect::ByApplication, "", "en").await);
     Ok(name)
+}
+
+/// Creates a file, and the folders that it needs.
+async fn create(sftp: &SftpSession, path: &str) -> Result<File, Failure> {
+    if let Ok(file) = sftp.create(path).await {
+        return Ok(file);
+    }
+    let mut first_failure = None;
+    for (end, _) in path.match_indices('/').filter(|(end, _)| *end > 0) {
+        let folder = &path[..end];
+        // The folder may exist, or another upload may just have made it. An error counts only if the file fails too.
+        if let Err(error) = sftp.create_dir(folder).await
+            && !sftp.try_exists(folder).await.unwrap_or_default()
+        {
+            first_failure.get_or_insert(format!("the folder {folder:?} cannot be created: {error}"));
+        }
+    }
+    sftp.create(path).await.map_err(|error| {
+        let why = first_failure.unwrap_or_else(|| format!("{path:?} cannot be created: {error}"));
+        Failure::Rejected(format!("SFTP: {why}"))
+    })
 }

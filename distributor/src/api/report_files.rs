@@ -1,0 +1,127 @@
+//! `/reporting/files`
+
+use std::sync::Arc;
+
+use api_common::checks::{hash_of, take_key};
+use axum::extract::{DefaultBodyLimit, State};
+use axum::response::{IntoResponse, Response};
+use distributor_api::DistributionId;
+use distributor_api::report_file::{AcceptedFile, FILE_MAX_BYTES, ReportFile};
+use distributor_api::submission::{Acceptance, IdempotencyKey};
+use error::Error;
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use http::{HeaderMap, StatusCode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use service::auth::Right;
+use service::http::route::{get, post};
+use service::http::{ApiError, Json, Path, Routes, Warnings};
+
+use super::app::{App, AppState, Result};
+use super::misspelt;
+use crate::model::caller::Caller;
+use crate::model::report_file::{BINARY_TYPE, File, download_url};
+use crate::model::stored::new_id;
+use crate::model::submission::Idempotency;
+use crate::operations;
+use crate::store::{deliveries, distributions, report_files};
+
+/// Base64 adds a third. The rest is room for line breaks and the other fields.
+const BODY_MAX_BYTES: usize = FILE_MAX_BYTES / 2 * 3;
+/// What a file name in a header has to escape (RFC 8187).
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
+
+pub(super) fn routes() -> Routes<Arc<App>> {
+    let key = "The same key again gets 200 and the same id; with another body, 422";
+    let routes = [
+        post("/reporting/files", Right::Operate, submit)
+            .doc("submitReportFile", "Submit a finished file of up to 10 MiB as a report")
+            .header::<IdempotencyKey>("Idempotency-Key", key)
+            .returns(202, "Stored")
+            .returns(200, "It was submitted before with this key")
+            .errors(&[404, 409, 422]),
+        get("/reporting/files/{id}", Right::ReadOwn, download)
+            .doc(
+                "downloadReportFile",
+                "Download a submitted file, or the orders of a report as CSV",
+            )
+            .content(200, BINARY_TYPE, "The file")
+            .errors(&[404]),
+    ];
+    Routes::new()
+        .group("reports", routes)
+        .layered(|router| router.layer(DefaultBodyLimit::max(BODY_MAX_BYTES)))
+}
+
+async fn submit(
+    State(app): AppState,
+    caller: Caller,
+    warnings: Warnings,
+    headers: HeaderMap,
+    Json(request): Json<ReportFile>,
+) -> Result<(StatusCode, Json<AcceptedFile>)> {
+    app.require_room()?;
+    let is_published = request.subscription_id.is_none() && request.destinations.is_none();
+    if is_published {
+        misspelt::DESTINATIONS.reject(&warnings)?;
+        misspelt::FILE_SUBSCRIPTION.reject(&warnings)?;
+    }
+    let file = File::submitted(&request, &app.channels)?;
+    if file.bytes.len() > FILE_MAX_BYTES {
+        let size = file.bytes.len();
+        let detail =
+            format!("content_base64: the file has {size} bytes; at most {FILE_MAX_BYTES} (10 MiB) are allowed");
+        return Err(ApiError::too_large(detail).with_field("content_base64"));
+    }
+    let mut idempotency = Idempotency {
+        key: None,
+        hash: hash_of(&request),
+    };
+    take_key(&headers, &mut idempotency.key)?;
+    // The transaction is retried if the commit's reply is lost. The key lets the retry find the first result.
+    idempotency.key.get_or_insert_with(new_id);
+    let stored = app.storage.write(move |cx| {
+        let submitted = operations::report_files::submit(cx, &caller, &request, &file, &idempotency)?;
+        Ok((deliveries::ids(cx.tx, &submitted.id)?, submitted))
+    });
+    let (delivery_ids, submitted) = stored.await?;
+    if delivery_ids.is_empty() {
+        warnings.add(if is_published {
+            "the file is sent to nobody: no destination or REAL_TIME subscription wants its report_type, or a rule drops it; at most a stream shows it"
+        } else {
+            "the file is sent to nobody: the subscription has no usable address; at most its stream shows it"
+        });
+    }
+    let status = if submitted.is_new {
+        StatusCode::ACCEPTED
+    } else {
+        StatusCode::OK
+    };
+    let accepted = AcceptedFile {
+        tracking_url: submitted.id.tracking_url(),
+        download_url: download_url(&submitted.id),
+        report_id: submitted.id,
+        delivery_ids,
+        status: Acceptance::Accepted,
+    };
+    Ok((status, Json(accepted)))
+}
+
+async fn download(State(app): AppState, caller: Caller, Path(id): Path<DistributionId>) -> Result<Response> {
+    let file = app.storage.read(move |cx| {
+        distributions::get(cx.tx, &caller.tenant, caller.creator, &id)?;
+        let file = report_files::find(cx.tx, cx.vault, &id)?;
+        file.ok_or_else(|| Error::not_found(format!("the distribution {id:?} has no file")))
+    });
+    let file = file.await?;
+    let disposition = format!(
+        "attachment; filename*=UTF-8''{}",
+        utf8_percent_encode(&file.name, ESCAPED)
+    );
+    // With its own type, a submitted page could run scripts in the dashboard's origin.
+    let headers = [
+        (CONTENT_TYPE, BINARY_TYPE),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (CONTENT_DISPOSITION, &disposition),
+    ];
+    Ok((headers, file.bytes).into_response())
+}

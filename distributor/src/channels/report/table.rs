@@ -1,0 +1,111 @@
+//! The CSV of a message that has no table of orders.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use distributor_api::subscription::ReportType;
+use expr::Json;
+use jiff::tz::TimeZone;
+
+use super::outline::data_of;
+use crate::channels::message::Message;
+use crate::channels::readable::{flatten, lines};
+use crate::model::local_time::with_offset;
+use crate::model::presentation::Source;
+use crate::model::report::{Audit, AuditLine, Missed};
+use crate::model::spreadsheet::Spreadsheet;
+
+/// Most cells. Rows that share no field would make a table of rows times rows.
+const CELLS_MAX: usize = 1_000_000;
+
+pub(super) fn render(message: &Message) -> Vec<u8> {
+    let presentation = message.presented.as_ref().map(|presented| &presented.presentation);
+    let generated = presentation.filter(|presentation| presentation.source == Source::Report);
+    let sheet = generated.and_then(|presentation| match ReportType::from_name(&message.kind)? {
+        ReportType::Alert => data_of(message).map(objectives),
+        ReportType::Compliance => data_of(message).map(|report| audit(report, &presentation.zone())),
+        _ => None,
+    });
+    let sheet = sheet.or_else(|| records(&message.body));
+    sheet.unwrap_or_else(|| values(&message.body)).into_bytes()
+}
+
+fn objectives(report: Missed) -> Spreadsheet {
+    let mut sheet = Spreadsheet::new(["objective", "orders", "good_percent", "target_percent", "verdict"]);
+    for objective in report.missed {
+        let good = objective.good_percent.map(|percent| percent.to_string());
+        let (orders, target) = (objective.orders.to_string(), objective.target_percent.to_string());
+        sheet.add([
+            objective.name,
+            orders,
+            good.unwrap_or_default(),
+            target,
+            objective.verdict,
+        ]);
+    }
+    sheet
+}
+
+fn audit(report: Audit, zone: &TimeZone) -> Spreadsheet {
+    let mut sheet = Spreadsheet::new(["at", "action", "resource_type", "resource_id", "details", "tenant"]);
+    for AuditLine { entry, tenant } in report.entries {
+        let (at, details) = (with_offset(entry.at, zone), entry.details.to_string());
+        sheet.add([
+            at,
+            entry.action,
+            entry.resource_type,
+            entry.resource_id,
+            details,
+            tenant.unwrap_or_default(),
+        ]);
+    }
+    sheet
+}
+
+/// One row for the payload, such as an order, or one for each item if it is a list. Columns are the paths of the values.
+fn records(body: &str) -> Option<Spreadsheet> {
+    let items = match body.parse::<Json>().ok()?.as_object_mut()?.remove("data")? {
+        Json::Array(items) => items,
+        data => vec![data],
+    };
+    let record = |item: &Json| -> BTreeMap<String, String> {
+        let mut values = Vec::new();
+        flatten(&mut values, "data".to_owned(), item);
+        let column = |path: String| path.strip_prefix("data.").unwrap_or(&path).to_owned();
+        values.into_iter().map(|(path, value)| (column(path), value)).collect()
+    };
+    let records: Vec<_> = items.iter().map(record).collect();
+    let columns: BTreeSet<&String> = records.iter().flat_map(BTreeMap::keys).collect();
+    if columns.is_empty() || columns.len().saturating_mul(records.len()) > CELLS_MAX {
+        return None;
+    }
+    let mut sheet = Spreadsheet::new(&columns);
+    for record in &records {
+        sheet.add(
+            columns
+                .iter()
+                .map(|column| record.get(*column).map_or("", String::as_str)),
+        );
+    }
+    Some(sheet)
+}
+
+/// One row for each value.
+fn values(body: &str) -> Spreadsheet {
+    let mut sheet = Spreadsheet::new(["field", "value"]);
+    for (name, value) in lines(body) {
+        sheet.add([name, value]);
+    }
+    sheet
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_item_of_a_list_is_a_row() {
+        let body = r#"{"data":[{"id":1,"to":{"city":"Forlì"}},{"id":1.10,"=note":"=1"}]}"#;
+        let csv = String::from_utf8(records(body).unwrap().into_bytes()).unwrap();
+        assert_eq!(csv, "\u{feff}'=note,id,to.city\r\n,1,Forlì\r\n'=1,1.10,\r\n");
+    }
+}

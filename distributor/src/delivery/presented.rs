@@ -1,0 +1,46 @@
+//! Loads what a delivery to a subscription, or of a submitted file, needs beside its payload.
+
+use distributor_api::Creator;
+use distributor_api::destination::Protocol;
+use distributor_api::subscription::Format;
+use error::Result;
+
+use crate::channels::Presented;
+use crate::model::presentation::Source;
+use crate::operations::Context;
+use crate::store::deliveries::Outgoing;
+use crate::store::report_files;
+
+/// Reads the file only if the protocol carries it.
+pub(super) fn load(cx: &mut Context<'_>, delivery: &Outgoing, protocol: Protocol) -> Result<Option<Box<Presented>>> {
+    let Some(presentation) = delivery.presentation.as_deref() else {
+        return Ok(None);
+    };
+    let is_upload = matches!(protocol, Protocol::S3 | Protocol::Sftp);
+    let needs_file = match presentation.source {
+        Source::Event => false,
+        Source::Report if is_upload => presentation.has_order_table() && presentation.formats[0] == Format::Csv,
+        Source::Report => protocol == Protocol::Email && presentation.has_order_table(),
+        Source::File => is_upload || matches!(protocol, Protocol::Email | Protocol::Rest),
+    };
+    let file = needs_file.then(|| report_files::find(cx.tx, cx.vault, &delivery.distribution_id));
+    Ok(Some(Box::new(Presented {
+        presentation: presentation.clone(),
+        file: file.transpose()?.flatten(),
+    })))
+}
+
+/// Why it must not go to an address of `creator`. A destination may have changed hands since the delivery was stored.
+pub(super) fn objection(presented: &Presented, creator: Creator) -> Option<&'static str> {
+    let presentation = &presented.presentation;
+    (presentation.source == Source::Report && presentation.all_tenants && creator != Creator::Staff)
+        .then_some("the report covers all tenants, and the destination is open to customers")
+}
+
+/// The payload to send. That of a webhook has the submitted file in it.
+pub(super) fn payload(stored: String, presented: Option<&Presented>, protocol: Protocol) -> Result<String> {
+    match presented.and_then(|presented| presented.file.as_ref()) {
+        Some(file) if protocol == Protocol::Rest => file.added_to(&stored),
+        _ => Ok(stored),
+    }
+}
