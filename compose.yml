@@ -379,6 +379,7 @@ services:
       DB_FILE: /data/distributor.db
       SECRETS_KEY_FILE: /data/distributor.key
       ENCRYPT_PAYLOADS:
+      GRPC_LISTEN:
       KEEP_MAX_GB:
       FAILING_AFTER_SEC:
       SMTP_URL:

@@ -21,6 +21,11 @@ pub struct Config {
     #[arg(long, env = "LISTEN", default_value_t = SocketAddr::from((Ipv4Addr::UNSPECIFIED, DEFAULT_PORT)), value_name = "ADDRESS:PORT")]
     pub listen: SocketAddr,
 
+    /// Address and port for gRPC, such as 127.0.0.1:8301, or off; it has the keys and TLS of the HTTP port
+    // With the full path, clap leaves the `Option` to the parser.
+    #[arg(long, env = "GRPC_LISTEN", default_value = "off", value_parser = address_or_off, value_name = "ADDRESS:PORT")]
+    pub grpc_listen: std::option::Option<SocketAddr>,
+
     /// kvfront's address, http://host:port, for the events of orders; several are separated by commas
     #[arg(long, env = "KV_URL", default_value = kv_client::DEFAULT_URL, value_name = "URL")]
     pub kv_url: String,
@@ -114,6 +119,14 @@ pub struct Config {
     pub common: CommonArgs,
 }
 
+fn address_or_off(text: &str) -> Result<Option<SocketAddr>, &'static str> {
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(None);
+    }
+    let expected = "an IP address with a port, or off, is expected";
+    text.parse().map(Some).map_err(|_| expected)
+}
+
 impl Config {
     /// The internal addresses that a customer's receivers may have.
     pub(crate) fn customer_rules(&self) -> Rules {
@@ -196,6 +209,22 @@ mod tests {
         );
         let error = try_parse_from::<Config>(["distributor", "--failing-after-sec=5m"]).unwrap_err();
         assert!(error.to_string().contains("FAILING_AFTER_SEC"), "{error}");
+    }
+
+    #[test]
+    fn grpc_is_off_until_it_gets_an_address() {
+        let parse = |flags: &[&str]| try_parse_from::<Config>([&["distributor"], flags].concat());
+        assert_eq!(parse(&[]).unwrap().grpc_listen, None);
+        assert_eq!(parse(&["--grpc-listen=off"]).unwrap().grpc_listen, None);
+        assert_eq!(
+            parse(&["--grpc-listen=[::1]:7"]).unwrap().grpc_listen.unwrap().port(),
+            7
+        );
+        let error = parse(&["--grpc-listen=8301"]).unwrap_err().to_string();
+        assert!(
+            error.contains("GRPC_LISTEN") && error.contains("with a port"),
+            "{error}"
+        );
     }
 
     #[test]

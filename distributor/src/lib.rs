@@ -17,7 +17,7 @@
 //! - the background work: `worker` runs the jobs of `delivery`, `health` and `reporting`; `orders` and `alerts` turn the changes
 //!   that `follow` reads from the KV into events; `stream` numbers events for live readers; `retention` deletes old rows;
 //!   `lists` keeps lists and statistics fast; `monitor` notices destinations that keep failing
-//! - `api`: the HTTP routes
+//! - `api`: the HTTP routes; `grpc`: the gRPC service, which calls them
 //! - `run`: start-up
 
 mod alerts;
@@ -26,6 +26,7 @@ mod channels;
 mod config;
 mod delivery;
 mod follow;
+mod grpc;
 mod health;
 mod key_file;
 mod lists;

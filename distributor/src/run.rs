@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use access::{Access, KeySource};
 use anyhow::Context;
-use db_service::{Location, OPTIONAL, Runtime, Settings};
+use db_service::{Location, OPTIONAL, Runtime, SecondServer, Settings};
 use jobs::lanes::CAREFUL;
 use outbound::Outbound;
+use service::http::Limits;
 use service::program::Program;
 use service::{Running, Shutdown};
 use slo::Spec;
@@ -27,7 +28,7 @@ use crate::orders::{Interest, OrderEvents};
 use crate::reporting::Generator;
 use crate::stream::Streams;
 use crate::worker::Worker;
-use crate::{key_file, lists, retention, store};
+use crate::{grpc, key_file, lists, retention, store};
 
 /// Largest body: a payload, with room for the rest.
 const BODY_MAX_BYTES: usize = PAYLOAD_MAX + 64 * 1024;
@@ -62,6 +63,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     };
     let (db, tasks) = (&runtime.store.db, &runtime.tasks);
     let channels = channels(&config, &shutdown)?;
+    let grpc = grpc_server(&config, access.limits(), shutdown.clone()).await?;
     let vault = key_file::open(&config.secrets_key_file, db, config.encrypt_payloads).await;
     let vault = vault.with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
     let storage = Storage {
@@ -121,8 +123,19 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         tasks: tasks.clone(),
     };
     let routes = api::routes(runtime.metrics.clone(), tasks.clone()).with_state(Arc::new(app));
-    runtime.serve(routes, BODY_MAX_BYTES, &access).await;
+    runtime.serve_beside(routes, BODY_MAX_BYTES, &access, grpc).await;
     Ok(())
+}
+
+/// Opens the port for gRPC, unless it is off.
+async fn grpc_server(config: &Config, limits: Limits, shutdown: Shutdown) -> anyhow::Result<SecondServer> {
+    let Some(addr) = config.grpc_listen else {
+        return Ok(Box::new(|_| Box::pin(async {})));
+    };
+    let listener = grpc::listen(addr, &config.door).await?;
+    Ok(Box::new(|router| {
+        Box::pin(grpc::serve(listener, router, limits, shutdown))
+    }))
 }
 
 /// The clients for outgoing messages.

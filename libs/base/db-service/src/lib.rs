@@ -13,5 +13,5 @@ pub mod vault;
 
 pub use location::Location;
 pub use retention::{Retention, SizeLimit};
-pub use runtime::{OPTIONAL, Runtime, Settings};
+pub use runtime::{OPTIONAL, Runtime, SecondServer, Settings};
 pub use store::Store;

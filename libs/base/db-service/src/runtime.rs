@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use access::Access;
 use anyhow::Context;
+use axum::Router;
 use clock::Clock;
 use db::{Database, Migrations};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use jobs::lanes::Places;
 use jobs::{Figures, Handler, Worker};
 use outbound::tls::client_config;
@@ -29,6 +30,9 @@ use crate::store::Store;
 pub const OPTIONAL: Duration = Duration::MAX;
 /// The service is not ready if its worker has not polled for jobs for this long.
 const WORKER_MAX_SILENCE: Duration = Duration::from_mins(2);
+
+/// A server of another protocol. It gets the routes with all their checks, and serves until shutdown.
+pub type SecondServer = Box<dyn FnOnce(Router) -> BoxFuture<'static, ()> + Send>;
 
 /// What [`Runtime::start`] needs to know of a service.
 #[derive(Debug)]
@@ -156,12 +160,28 @@ impl Runtime {
 
     /// Serves `routes` and the backup routes until shutdown. Then it stops the loops and closes the database.
     pub fn serve(self, routes: Routes, body_max_bytes: usize, access: &Access) -> BoxFuture<'_, ()> {
+        self.serve_beside(routes, body_max_bytes, access, Box::new(|_| Box::pin(async {})))
+    }
+
+    /// Like [`Self::serve`], with a second server. The database stays open until both have ended.
+    pub fn serve_beside(
+        self,
+        routes: Routes,
+        body_max_bytes: usize,
+        access: &Access,
+        second: SecondServer,
+    ) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             access.start(&self.tasks);
             self.store.db.watch(&self.tasks);
             let server = Server::new(self.tasks.clone(), self.metrics, body_max_bytes, access.guard());
             let router = with_coded_errors(server.router(routes.merge(self.snapshots.routes())));
-            serve_router(self.listener, router, access.limits(), self.shutdown).await;
+            let second = second(router.clone());
+            join(
+                serve_router(self.listener, router, access.limits(), self.shutdown),
+                second,
+            )
+            .await;
             self.tasks.stop().await;
             self.store.db.close().await;
         })
