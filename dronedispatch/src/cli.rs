@@ -63,6 +63,8 @@ pub enum Command {
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Top(Box<operator_tools::top::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Webhooks(Box<operator_tools::webhooks::Args>),
+    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Workflow(Box<operator_tools::workflow::Args>),
     /// Print the completions of a shell, for it to read at its start
     Completions {

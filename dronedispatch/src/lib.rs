@@ -6,7 +6,7 @@
 //! - `bench kv` measures the KV beside etcd and Redis (crate `kv-bench`).
 //! - `simulate` compares dispatch policies under a virtual clock (crate `dispatch-bench`).
 //! - `backup`, `restore`, `key`, `audit`, `alerts`, `certs`, `alerts`, `city`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`,
-//!   `top` and `workflow` are the operator's tools (crate `operator-tools`).
+//!   `top`, `webhooks` and `workflow` are the operator's tools (crate `operator-tools`).
 //!
 //! Modules:
 //! - [`system`]: starts every service, and stops them in an order that loses nothing
@@ -56,6 +56,7 @@ pub fn main() -> ExitCode {
         Command::Kv(args) => return operator_tools::kv::main(&args),
         Command::Receive(args) => return operator_tools::receive::main(&args),
         Command::Ring(args) => return operator_tools::ring::main(&args),
+        Command::Webhooks(args) => return operator_tools::webhooks::main(&args),
         Command::Workflow(args) => return operator_tools::workflow::main(&args),
         Command::Slo(args) => return operator_tools::slo::main(&args),
         Command::SloWatch(args) => return operator_tools::slo_watch::main(&args),

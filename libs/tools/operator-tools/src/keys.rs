@@ -88,6 +88,11 @@ impl SecretSource {
         self.secret.secret.is_some()
     }
 
+    /// Whether a secret is given that begins with this text.
+    pub(crate) fn starts_with(&self, prefix: &str) -> bool {
+        self.secret.secret.as_ref().is_some_and(|it| it.0.starts_with(prefix))
+    }
+
     /// Adds an administrator's key, derived from the secret, to credentials that have no key.
     pub(crate) fn authorize(&self, urls: &str, credentials: &mut Credentials) -> anyhow::Result<()> {
         // A secret that was only found in the data folder is used for local URLs only, so that its key never reaches another installation.

@@ -7,7 +7,7 @@
 //! - [`fleet`]: takes drones out of service, recalls them, and ends orders.
 //! - [`ring`]: adds, removes and replaces nodes of the KV.
 //! - [`slo`]: checks service level objectives. [`slo_watch`]: requests, errors and percentiles per interval.
-//! - [`receive`]: a receiver of webhooks.
+//! - [`receive`]: a receiver of webhooks. [`webhooks`]: their destinations, messages, rules and subscriptions.
 //! - [`workflow`]: starts and watches workflows.
 //! - [`top`]: the main figures of the dashboard in a terminal. [`alerts`]: what is wrong now.
 //! - [`ports`]: where the services listen. [`compose`]: calls Compose. [`gateway`]: reads from a gateway. [`screen`]:
@@ -32,6 +32,7 @@ pub mod screen;
 pub mod slo;
 pub mod slo_watch;
 pub mod top;
+pub mod webhooks;
 pub mod workflow;
 
 use std::future::Future;
