@@ -17,6 +17,7 @@
 //! - the background work: `worker` runs the jobs of `delivery`, `health` and `reporting`; `orders` and `alerts` turn the changes
 //!   that `follow` reads from the KV into events; `stream` numbers events for live readers; `retention` deletes old rows;
 //!   `lists` keeps lists and statistics fast; `monitor` notices destinations that keep failing
+//! - `tenant_cache`: the tenants' settings in memory; `suspension`: holds their messages; `validation`: checks their payloads
 //! - `api`: the HTTP routes; `grpc`: the gRPC service, which calls them
 //! - `run`: start-up
 
@@ -39,6 +40,9 @@ mod retention;
 mod run;
 mod store;
 mod stream;
+mod suspension;
+mod tenant_cache;
+mod validation;
 mod worker;
 
 pub use config::Config;

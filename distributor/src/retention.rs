@@ -1,5 +1,6 @@
 //! What is deleted when. If the database file is too large, stream events and ended distributions are deleted early.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,12 +10,14 @@ use db_service::{Retention, SizeLimit};
 use domain::alert::KEEP_ENDED;
 
 use crate::model::order::LOOK_BACK;
+use crate::model::tenant;
 use crate::orders::Interest;
-use crate::store::{lists, retention};
+use crate::store::lists;
+use crate::store::retention::{self, Ended};
 use crate::stream;
 
-/// Ended distributions are kept for this long.
-const DISTRIBUTIONS: Duration = Duration::from_hours(90 * 24);
+/// A batch is kept for this long, and as long as it has distributions.
+const BATCHES: Duration = Duration::from_hours(90 * 24);
 const ATTEMPTS: Duration = Duration::from_hours(30 * 24);
 /// Seven years, whatever else is deleted.
 const AUDIT_LOG: Duration = Duration::from_hours(7 * 366 * 24);
@@ -58,20 +61,32 @@ fn delete_batch(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> R
     };
     let events = retention::delete_stream_events(tx, events_before, BATCH)?;
     retention::delete_audit_entries(tx, now - AUDIT_LOG)?;
-    let mut distributions = 0;
-    for ended in retention::oldest_ended(tx, BATCH)? {
-        if ended.completed_at >= now - DISTRIBUTIONS && !limit.is_exceeded(tx)? {
-            break;
-        }
-        retention::delete_distribution(tx, &ended.id)?;
-        distributions += 1;
-    }
-    retention::delete_empty_batches(tx, now - DISTRIBUTIONS)?;
+    let distributions = delete_distributions(tx, now, limit)?;
+    retention::delete_empty_batches(tx, now - BATCHES)?;
     if distributions > 0 {
         // Frees their entries too, and keeps deletions from outrunning the lists.
         lists::apply_changes(tx)?;
     }
     Ok(attempts.max(orders).max(alerts).max(events).max(distributions) >= BATCH)
+}
+
+/// Deletes ended distributions in the order in which their tenants' retention runs out. Returns their number.
+fn delete_distributions(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> Result<u64, DbError> {
+    let by_deadline = |ended: Ended| {
+        let deadline = ended.completed_at + tenant::retention(ended.retention_days);
+        ((deadline, ended.id.clone()), ended)
+    };
+    let mut oldest: BTreeMap<_, _> = retention::oldest_of_each(tx)?.into_iter().map(by_deadline).collect();
+    let mut deleted = 0;
+    while deleted < BATCH
+        && let Some(((deadline, _), ended)) = oldest.pop_first()
+        && (deadline < now || limit.is_exceeded(tx)?)
+    {
+        retention::delete_distribution(tx, &ended.id)?;
+        oldest.extend(retention::oldest_after(tx, &ended)?.map(by_deadline));
+        deleted += 1;
+    }
+    Ok(deleted)
 }
 
 #[cfg(test)]
@@ -90,8 +105,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
         let mut ids = Vec::new();
-        for at in [1, 2, 3].map(Timestamp::from_millis) {
-            let (owner, payload, chain) = ("o".into(), format!("\"{}\"", "x".repeat(300_000)), Chain::default());
+        for (at, owner) in [1, 2, 3].map(Timestamp::from_millis).into_iter().zip(["b", "a", "c"]) {
+            let (owner, payload, chain) = (owner.into(), format!("\"{}\"", "x".repeat(300_000)), Chain::default());
             // Without receivers it ends at once.
             let stored = db.write(move |tx| {
                 let event = Event::new("t", at, &payload, Creator::Staff, &chain);
@@ -103,8 +118,9 @@ mod tests {
             let swept = db.write::<_, DbError>(move |tx| {
                 let limit = SizeLimit { max_bytes };
                 assert!(!delete_batch(tx, Timestamp::from_millis(10), limit)?);
-                let left = retention::oldest_ended(tx, BATCH)?.into_iter().map(|ended| ended.id);
-                Ok((left.collect::<Vec<_>>(), limit.is_exceeded(tx)?))
+                let left = retention::oldest_of_each(tx)?.into_iter();
+                let left: BTreeMap<_, _> = left.map(|ended| (ended.completed_at, ended.id)).collect();
+                Ok((left.into_values().collect::<Vec<_>>(), limit.is_exceeded(tx)?))
             });
             swept.await.unwrap()
         };

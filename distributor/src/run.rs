@@ -16,7 +16,7 @@ use slo::Spec;
 use tokio::net::TcpListener;
 
 use crate::alerts::AlertEvents;
-use crate::api::{self, App};
+use crate::api::{self, Admission, App};
 use crate::channels::{Broker, Channels, Jdbc, Kafka, Mailer};
 use crate::config::Config;
 use crate::delivery::AttemptCounters;
@@ -27,6 +27,8 @@ use crate::operations::Storage;
 use crate::orders::{Interest, OrderEvents};
 use crate::reporting::Generator;
 use crate::stream::Streams;
+use crate::tenant_cache::TenantCache;
+use crate::validation::Validation;
 use crate::worker::Worker;
 use crate::{grpc, key_file, lists, retention, store};
 
@@ -73,6 +75,8 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     };
     let interest = Arc::new(Interest::new(db.clone(), runtime.clock.clone()));
     interest.refresh().await?;
+    let tenants = Arc::new(TenantCache::default());
+    tenants.refresh(db).await?;
     let reports = Generator::new(
         kv.clone(),
         db.clone(),
@@ -109,7 +113,11 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     tasks.spawn("lists", OPTIONAL, |beat, shutdown| {
         lists::run(db.clone(), beat, shutdown)
     });
-    let streams = Streams::new(db.clone(), Arc::clone(&storage.vault), shutdown);
+    tasks.spawn("tenants", OPTIONAL, |beat, shutdown| {
+        Arc::clone(&tenants).run(db.clone(), beat, shutdown)
+    });
+    let admission = Admission::new(Arc::clone(&tenants));
+    let streams = Streams::new(db.clone(), Arc::clone(&storage.vault), Arc::clone(&tenants), shutdown);
     let numbering = Arc::clone(&streams);
     tasks.spawn("streams", OPTIONAL, |beat, shutdown| numbering.run(beat, shutdown));
 
@@ -119,10 +127,12 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         reports,
         interest,
         streams,
+        validation: Validation::new(db.clone(), Arc::clone(&tenants)),
+        tenants,
         room: runtime.has_room(),
         tasks: tasks.clone(),
     };
-    let routes = api::routes(runtime.metrics.clone(), tasks.clone()).with_state(Arc::new(app));
+    let routes = api::routes(runtime.metrics.clone(), tasks.clone(), &admission).with_state(Arc::new(app));
     runtime.serve_beside(routes, BODY_MAX_BYTES, &access, grpc).await;
     Ok(())
 }

@@ -22,6 +22,7 @@ use crate::model::task::SubscriptionKey;
 use crate::model::vault::Vault;
 use crate::model::webhook;
 use crate::store::streams;
+use crate::tenant_cache::TenantCache;
 
 /// Events are kept for this long, and collected for this long after the last reader has gone.
 pub(crate) const RETENTION: Duration = Duration::from_hours(24);
@@ -88,6 +89,7 @@ impl Feed {
 pub(crate) struct Streams {
     db: Database,
     vault: Arc<Vault>,
+    tenants: Arc<TenantCache>,
     /// The newest number.
     newest: watch::Sender<i64>,
     permits: Arc<Semaphore>,
@@ -97,10 +99,11 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    pub(crate) fn new(db: Database, vault: Arc<Vault>, shutdown: Shutdown) -> Arc<Self> {
+    pub(crate) fn new(db: Database, vault: Arc<Vault>, tenants: Arc<TenantCache>, shutdown: Shutdown) -> Arc<Self> {
         Arc::new(Self {
             db,
             vault,
+            tenants,
             newest: watch::Sender::new(0),
             permits: Arc::new(Semaphore::new(READERS_MAX)),
             subscribed: Notify::new(),
@@ -211,7 +214,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// The next event. None on shutdown or a database error; the client then reconnects.
+    /// The next event. None on shutdown, a database error or the suspension of its tenant; the client then reconnects.
     pub(crate) async fn next(&mut self) -> Option<NumberedEvent> {
         while self.waiting.is_empty() {
             self.newest.borrow_and_update();
@@ -236,7 +239,12 @@ impl Reader {
             .streams
             .db
             .read(move |tx| streams::page(tx, &feed.reader, feed.subscription.as_ref(), after));
-        for row in page.await? {
+        let page = page.await?;
+        self.streams
+            .tenants
+            .settings(&self.feed.reader.tenant)
+            .require_active()?;
+        for row in page {
             self.at = row.position;
             if self.feed.wants(&row.data_type) {
                 let payload = self.streams.vault.open_payload(row.payload)?;

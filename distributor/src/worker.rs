@@ -1,5 +1,6 @@
 //! Runs the distributor's jobs: passes each one to the module that knows its task.
 
+use api_common::TenantId;
 use clock::Timestamp;
 use db::Transaction;
 use distributor_api::DeliveryId;
@@ -12,6 +13,7 @@ use crate::health::{self, Checked};
 use crate::model::task::Task;
 use crate::operations::{Context, Storage};
 use crate::reporting::{self, Generated, Generator};
+use crate::suspension;
 
 #[derive(Debug)]
 pub(crate) struct Worker {
@@ -27,6 +29,8 @@ pub(crate) enum Output {
     Delivery(Attempt),
     Check(Checked),
     Reports(Box<Generated>),
+    /// All its work is in the transaction.
+    Resume(TenantId),
     /// There is nothing to record but what becomes of the job.
     Nothing(Outcome),
 }
@@ -46,6 +50,7 @@ impl TaskHandler for Worker {
             Task::Deliver => Ok(Output::Delivery(delivery::attempt(storage, channels, job).await)),
             Task::Check(id) => health::check(storage, channels, id).await.map(Output::Check),
             Task::Report(id) => reporting::generate_due(storage, reports, id).await.map(Output::Reports),
+            Task::Resume(tenant) => Ok(Output::Resume(tenant.clone())),
         };
         output.unwrap_or_else(Output::Nothing)
     }
@@ -64,12 +69,21 @@ impl TaskHandler for Worker {
             now,
         };
         let settled = match output {
+            Some(Output::Delivery(attempt)) if attempt.is_suspended() => match suspension::hold(cx, job)? {
+                Some(held) => Ok(held),
+                // The tenant was resumed meanwhile.
+                None => settle(cx.tx, job, &Outcome::Later(now.as_millis()), now),
+            },
             Some(Output::Delivery(attempt)) => delivery::record(cx, job, attempt, &self.counters),
             Some(Output::Check(checked)) => health::record(cx, job, checked),
             Some(Output::Reports(generated)) => reporting::record(cx, job, generated),
+            Some(Output::Resume(tenant)) => suspension::release(cx, job, tenant),
             Some(Output::Nothing(outcome)) => settle(cx.tx, job, outcome, now),
-            // Only deliveries expire.
-            None => delivery::record(cx, job, &Attempt::expired(), &self.counters),
+            // Only deliveries expire, and not while their tenant is suspended.
+            None => match suspension::hold(cx, job)? {
+                Some(held) => Ok(held),
+                None => delivery::record(cx, job, &Attempt::expired(), &self.counters),
+            },
         };
         Ok((settled?, Next::default()))
     }
@@ -91,6 +105,13 @@ impl TaskHandler for Worker {
         match task {
             Task::Check(id) => health::abandon(cx, id, reason)?,
             Task::Report(id) => reporting::abandon(cx, id, reason)?,
+            Task::Resume(tenant) => {
+                tracing::error!(
+                    tenant = tenant.as_str(),
+                    reason,
+                    "messages stay on hold until the tenant is resumed again"
+                );
+            }
             Task::Deliver => {}
         }
         let error = reason.to_owned();

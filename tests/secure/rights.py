@@ -45,6 +45,10 @@ TABLES = {
     ],
     "kvstore_a": [(r"GET /ready/voting", PUBLIC), (r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock|status).*", "")],
     "distributor": [
+        (r"GET /api/v1/(tenants|event-types).*", f"customer {STAFF}"),
+        (r"\w+ /api/v1/tenants/x", NOBODY),  # only admins of the tenant `default`
+        (r"GET /api/v1/data-types.*", STAFF),
+        (r"\w+ /api/v1/data-types.*", "operator"),
         (r"GET /api/v1/distribution/without-creator", STAFF),
         (r"GET /api/v1/distribution/callback-secret", "operator"),
         (r"GET /api/v1/(distribution|destinations|reporting)/.*", f"customer {STAFF}"),

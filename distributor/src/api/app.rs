@@ -19,6 +19,8 @@ use crate::operations::{Context, Storage};
 use crate::orders::Interest;
 use crate::reporting::Generator;
 use crate::stream::Streams;
+use crate::tenant_cache::TenantCache;
+use crate::validation::Validation;
 
 pub(super) type AppState = State<Arc<App>>;
 pub(super) type AppRoute = Route<Arc<App>>;
@@ -31,6 +33,8 @@ pub(crate) struct App {
     pub(crate) reports: Generator,
     pub(crate) interest: Arc<Interest>,
     pub(crate) streams: Arc<Streams>,
+    pub(crate) tenants: Arc<TenantCache>,
+    pub(crate) validation: Validation,
     /// Whether the database has room.
     pub(crate) room: watch::Receiver<bool>,
     pub(crate) tasks: Tasks,
@@ -57,6 +61,19 @@ impl App {
             Ok(written)
         })
         .await
+    }
+
+    /// Runs a transaction that changes a tenant's settings or data types, and applies it here before the response.
+    pub(super) async fn write_tenant<T: Send + 'static>(
+        &self,
+        work: impl FnMut(&mut Context<'_>) -> error::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let written = self.storage.write(work).await?;
+        // The change is committed, so the request must not fail. The next poll tries again.
+        if let Err(error) = self.tenants.refresh(&self.storage.store.db).await {
+            tracing::warn!(%error, "a change applies late: the tenants cannot be read");
+        }
+        Ok(written)
     }
 
     /// Starts or stops following the orders.

@@ -81,7 +81,13 @@ async fn register(
         warnings.add("secret has no effect; only the protocol REST is signed");
     }
     let destination = Destination::new(fields, &caller, &app.channels, vault, now)?;
-    warnings::of_destination(&destination, &vault.open(&destination.configuration)?, &warnings);
+    let data_types = app.tenants.data_type_names(&caller.tenant);
+    warnings::of_destination(
+        &destination,
+        &vault.open(&destination.configuration)?,
+        &data_types,
+        &warnings,
+    );
     let registered = app.write_subscribers(move |cx| {
         save_destination(cx, &destination, AuditAction::Register)?;
         destinations::check_quota(cx.tx, &caller)?;
@@ -127,13 +133,14 @@ async fn change(
     if change.secret.is_some() {
         warnings.add("secret is ignored; POST /destinations/ID/rotate-secret changes it");
     }
+    let data_types = app.tenants.data_type_names(&caller.tenant);
     let (channels, vault, reader) = (app.channels.clone(), Arc::clone(&app.storage.vault), caller.creator);
     let changed = app.write_subscribers(move |cx| {
         let (old, new) = change_destination(cx, &caller, &id, change.clone(), update, &channels)?;
         Ok((old, new.clone(), details_of(cx, new, reader)?))
     });
     let (old, new, details) = changed.await?;
-    warnings::of_destination(&new, &vault.open(&new.configuration)?, &warnings);
+    warnings::of_destination(&new, &vault.open(&new.configuration)?, &data_types, &warnings);
     copies.warn_if_edited([&old.summary(reader, &vault), &details.summary], &warnings);
     Ok(Json(details))
 }

@@ -3,15 +3,16 @@
 //! `docs/distributor-openapi.json` is derived from the route table and served as `/openapi.json`. A test compares the two;
 //! `UPDATE_GOLDEN=1 cargo test -p distributor openapi` writes the file again.
 
+mod admission;
 mod app;
 mod destinations;
 mod distributions;
+mod event_types;
 mod health;
 mod messages;
 mod misspelt;
 mod patterns;
 mod privacy;
-mod rate_limit;
 mod read_only;
 mod report_files;
 mod reporting;
@@ -20,6 +21,7 @@ mod secrets;
 mod stream;
 mod submit;
 mod subscriptions;
+mod tenants;
 mod warnings;
 
 use std::sync::Arc;
@@ -30,11 +32,15 @@ use service::http::openapi::SERVICE_TAG;
 use service::http::{Routes, route};
 use service::metrics::Metrics;
 
+pub(crate) use self::admission::Admission;
 pub(crate) use self::app::App;
 
 const DOCUMENT: &str = include_str!("../../../docs/distributor-openapi.json");
 
-pub(crate) fn routes(metrics: Metrics, tasks: Tasks) -> Routes<Arc<App>> {
+pub(crate) fn routes(metrics: Metrics, tasks: Tasks, admission: &Arc<Admission>) -> Routes<Arc<App>> {
+    let tenants = Routes::new()
+        .group("tenants", tenants::routes())
+        .layered(|router| router.layer(from_fn_with_state(Arc::clone(admission), admission::limit_only)));
     let api = Routes::new()
         .group("distributions", submit::routes())
         .group("distributions", distributions::routes())
@@ -48,7 +54,9 @@ pub(crate) fn routes(metrics: Metrics, tasks: Tasks) -> Routes<Arc<App>> {
         .group("reports", subscriptions::routes())
         .group("reports", [stream::route()])
         .merge(report_files::routes())
-        .layered(|router| router.layer(from_fn_with_state(Arc::default(), rate_limit::limit)))
+        .group("types", event_types::routes())
+        .layered(|router| router.layer(from_fn_with_state(Arc::clone(admission), admission::admit)))
+        .merge(tenants)
         .group(
             SERVICE_TAG,
             [route::metrics("/metrics", metrics).doc("getMetricsThroughLb", "The same as `/metrics`")],
@@ -97,11 +105,18 @@ mod tests {
                 ("reports", "Reports, and who gets them when"),
                 ("rules", "Rules for published events"),
                 ("people", "What is stored about a person"),
+                ("types", "The types of events, and the schemas of their data"),
+                ("tenants", "Suspension, rate limits and retention"),
                 snapshot::TAG,
             ],
             errors: &[],
         };
-        let own = routes(Metrics::new("test"), Tasks::new(Shutdown::new())).table();
+        let own = routes(
+            Metrics::new("test"),
+            Tasks::new(Shutdown::new()),
+            &Admission::new(Arc::default()),
+        )
+        .table();
         let document =
             Document::derive::<CodedErrorBody>(&about, [own, snapshot::table(snapshot::Service::Distributor)]);
         check(

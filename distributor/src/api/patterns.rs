@@ -1,32 +1,17 @@
 //! Warns of event patterns that match nothing, or probably not what their author meant.
 
+use std::collections::BTreeSet;
+
 use api_common::nearest;
-use distributor_api::subscription::ReportType;
+use distributor_api::submission::Submission;
 use distributor_api::{Creator, LABEL_MAX};
 use service::http::Warnings;
 
-use crate::model::alert::ALERT_EVENTS;
-use crate::model::delivery_health::DESTINATION_EVENTS;
-use crate::model::event::{REPORT_DISTRIBUTED, matches};
+use crate::model::event::matches;
+use crate::model::event_types::{self, BuiltIn, Reach};
 
-/// The steps of an order.
-const ORDER_EVENTS: [&str; 7] = [
-    "delivery_pending",
-    "delivery_assigned",
-    "delivery_in_flight",
-    "delivery_picked_up",
-    "delivery_completed",
-    "delivery_cancelled",
-    "delivery_failed",
-];
-/// What the workflow service submits.
-const WORKFLOW_EVENTS: [&str; 5] = [
-    "workflow_completed",
-    "workflow_failed",
-    "workflow_cancelled",
-    "workflow_approval",
-    "workflow_needs_decision",
-];
+/// Most types of a batch that are compared with all registered ones.
+const NEAR_TYPES_MAX: usize = 10;
 /// Characters that have a meaning in regular expressions, shell patterns, routing keys or lists, but none here.
 const FOREIGN_SYNTAX: &str = "?[]{}()|,^$+\\#%";
 
@@ -44,19 +29,17 @@ pub(super) enum Events {
 impl Events {
     /// The types that DroneDispatch itself makes.
     fn built_in(self) -> Vec<&'static str> {
-        let mut names = ORDER_EVENTS.to_vec();
-        if !matches!(self, Self::Orders) {
-            names.push(REPORT_DISTRIBUTED);
-            names.extend(DESTINATION_EVENTS);
-        }
-        if matches!(self, Self::Stream(_)) {
-            names.extend(ReportType::ALL.iter().map(|kind| kind.name()));
-        }
-        if self.has_submissions() {
-            names.extend(WORKFLOW_EVENTS);
-            names.extend(ALERT_EVENTS);
-        }
-        names
+        let is_among = |each: &&BuiltIn| match (self, each.reach) {
+            (Self::Orders, _) => each.name.starts_with("delivery_"),
+            (_, Reach::Published) | (Self::Stream(_), Reach::Report) => true,
+            (_, Reach::PublishedToStaff) => self.has_submissions(),
+            (_, Reach::Report | Reach::Addressed | Reach::AddressedByStaff) => false,
+        };
+        event_types::built_in()
+            .iter()
+            .filter(is_among)
+            .map(|each| each.name)
+            .collect()
     }
 
     /// Whether they include submissions, which can have any type.
@@ -65,11 +48,33 @@ impl Events {
     }
 }
 
-/// Adds a warning for each doubtful pattern in `field`.
-pub(super) fn warn(field: &str, patterns: &[String], events: Events, warnings: &Warnings) {
+/// Adds a warning for each doubtful pattern in `field`. `registered` are the names of the tenant's data types.
+pub(super) fn warn(field: &str, patterns: &[String], events: Events, registered: &[String], warnings: &Warnings) {
+    let registered = registered.iter().filter(|_| events.has_submissions());
+    let registered: Vec<&str> = registered.map(String::as_str).collect();
     for pattern in patterns {
-        if let Some(doubt) = doubt(pattern, events) {
+        let known = [&registered[..], &events.built_in()].concat();
+        if known.iter().any(|name| matches(pattern, name)) {
+            continue;
+        }
+        let misspelt =
+            nearest(pattern, &registered).map(|meant| format!("is no registered data type; did you mean {meant:?}?"));
+        if let Some(doubt) = misspelt.or_else(|| doubt(pattern, events)) {
             warnings.add(format!("{field}: {pattern:?} {doubt}"));
+        }
+    }
+}
+
+/// Warns of each `data_type` that resembles a registered one, whose schema it would escape.
+pub(super) fn warn_of_near_types(submissions: &[Submission], registered: &[String], warnings: &Warnings) {
+    let registered: Vec<&str> = registered.iter().map(String::as_str).collect();
+    let names = submissions.iter().map(|submission| submission.data_type.as_str());
+    let others: BTreeSet<&str> = names.filter(|name| !registered.contains(name)).collect();
+    for name in others.into_iter().take(NEAR_TYPES_MAX) {
+        if let Some(meant) = nearest(name, &registered) {
+            warnings.add(format!(
+                "data_type: {name:?} is not registered, so its payload is not checked; did you mean {meant:?}?"
+            ));
         }
     }
 }
@@ -93,15 +98,14 @@ fn doubt(pattern: &str, events: Events) -> Option<String> {
         return Some(format!("{only}; all characters but * stand for themselves"));
     }
     let lower = pattern.to_lowercase();
-    let families = [
-        ("deliver", &ORDER_EVENTS[..]),
-        ("workflow", &WORKFLOW_EVENTS[..]),
-        ("alert_", &ALERT_EVENTS[..]),
-        ("destination_", &DESTINATION_EVENTS[..]),
-    ];
-    for (family, names) in families {
+    for family in ["deliver", "workflow", "alert_", "destination_"] {
+        let names: Vec<&str> = built_in
+            .iter()
+            .copied()
+            .filter(|name| name.starts_with(family))
+            .collect();
         let is_ending = names.iter().any(|name| name.ends_with(&format!("_{lower}")));
-        if lower.starts_with(family) || is_ending || nearest(pattern, names).is_some() {
+        if lower.starts_with(family) || is_ending || nearest(pattern, &names).is_some() {
             return Some(format!("{only}; the built-in events are {}", names.join(", ")));
         }
     }

@@ -6,7 +6,9 @@ use api_common::field_names;
 use axum::extract::{FromRequest, Request};
 use distributor_api::change::{RuleChange, SubscriptionChange};
 use distributor_api::destination::{DestinationChange, DestinationSummary};
+use distributor_api::event_type::DataTypeChange;
 use distributor_api::rule::Rule;
+use distributor_api::tenant::TenantChange;
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -36,6 +38,8 @@ macro_rules! editable {
     };
 }
 
+editable!(DataTypeChange, &["created_at", "updated_at"]);
+editable!(TenantChange, &["id", "suspended_at", "updated_at"]);
 editable!(Rule, LISTED);
 editable!(RuleChange, LISTED);
 editable!(SubscriptionChange, LISTED);

@@ -64,11 +64,12 @@ async fn subscribe(
     subscription::check(&spec, now)?;
     // The creator has a column of its own, and only lists show it.
     let (requested, stored, channels) = (spec.creator.take(), spec.clone(), app.channels.clone());
+    let data_types = app.tenants.data_type_names(&caller.tenant);
     let saved = app.write_subscribers(move |cx| {
         save_subscription(cx, &caller, &stored, requested, AuditAction::Subscribe, &channels)
     });
     let (creator, is_new) = saved.await?;
-    warnings::of_subscription(&spec, creator, now, &warnings);
+    warnings::of_subscription(&spec, creator, now, &data_types, &warnings);
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(spec)))
 }
 

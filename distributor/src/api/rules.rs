@@ -45,7 +45,7 @@ async fn list(State(app): AppState, caller: Caller, Query(query): Query<ListQuer
     let selection = Selection::new(&caller, query)?;
     let listed = app
         .storage
-        .read(move |cx| catalog::rules(cx.tx, &caller, &selection, None));
+        .read(move |cx| catalog::rules(cx.tx, cx.vault, &caller, &selection, None));
     Ok(Json(listed.await?))
 }
 
@@ -56,7 +56,9 @@ async fn show(
     Query(query): Query<TenantQuery>,
 ) -> Result<Json<Listed<Rule>>> {
     let owner = readable_tenant(&caller, query.tenant)?;
-    let found = app.storage.read(move |cx| catalog::rule(cx.tx, &caller, &owner, &name));
+    let found = app
+        .storage
+        .read(move |cx| catalog::rule(cx.tx, cx.vault, &caller, &owner, &name));
     Ok(Json(found.await?))
 }
 
@@ -77,11 +79,12 @@ async fn replace(
 async fn save(app: AppState, caller: Caller, warnings: &Warnings, rule: Rule, action: AuditAction) -> Result<Rule> {
     misspelt::CONDITIONS.reject(warnings)?;
     misspelt::ENABLED.reject(warnings)?;
+    let data_types = app.tenants.data_type_names(&caller.tenant);
     let stored = rule.clone();
     app.0
         .write_subscribers(move |cx| save_rule(cx, &caller, &stored, action))
         .await?;
-    warnings::of_rule(&rule, warnings);
+    warnings::of_rule(&rule, &data_types, warnings);
     Ok(rule)
 }
 
@@ -95,12 +98,13 @@ async fn change(
     misspelt::reject_tenant(&warnings)?;
     misspelt::CONDITIONS.reject(&warnings)?;
     misspelt::ENABLED.reject(&warnings)?;
+    let data_types = app.tenants.data_type_names(&caller.tenant);
     let changed = app.write_subscribers(move |cx| {
         let rule = change_rule(cx, &caller, &name, change.clone())?;
-        catalog::rule(cx.tx, &caller, &caller.tenant, &rule.name)
+        catalog::rule(cx.tx, cx.vault, &caller, &caller.tenant, &rule.name)
     });
     let changed = changed.await?;
-    warnings::of_rule(&changed.item, &warnings);
+    warnings::of_rule(&changed.item, &data_types, &warnings);
     Ok(Json(changed))
 }
 
@@ -112,7 +116,7 @@ async fn remove(
 ) -> Result<Json<Listed<Rule>>> {
     misspelt::reject_tenant(&warnings)?;
     let deleted = app.write_subscribers(move |cx| {
-        let shown = catalog::rule(cx.tx, &caller, &caller.tenant, &name)?;
+        let shown = catalog::rule(cx.tx, cx.vault, &caller, &caller.tenant, &name)?;
         delete_rule(cx, &caller, &name).map(|()| shown)
     });
     deleted.await.map(Json)

@@ -52,7 +52,12 @@ pub(super) fn route() -> AppRoute {
 }
 
 /// Validates a query, and returns its patterns for the names of events.
-fn patterns_of(query: &StreamQuery, caller: &Caller, warnings: &Warnings) -> Result<Vec<String>> {
+fn patterns_of(
+    query: &StreamQuery,
+    caller: &Caller,
+    registered: &[String],
+    warnings: &Warnings,
+) -> Result<Vec<String>> {
     if query.report_types.is_none() {
         misspelt::REPORT_TYPES.reject(warnings)?;
     }
@@ -68,7 +73,13 @@ fn patterns_of(query: &StreamQuery, caller: &Caller, warnings: &Warnings) -> Res
     if query.report_types.is_some() && kinds.is_empty() {
         warnings.add("report_types is empty, which means every type");
     }
-    patterns::warn("report_types", &kinds, Events::Stream(caller.creator), warnings);
+    patterns::warn(
+        "report_types",
+        &kinds,
+        Events::Stream(caller.creator),
+        registered,
+        warnings,
+    );
     Ok(kinds)
 }
 
@@ -79,7 +90,7 @@ async fn stream(
     warnings: Warnings,
     headers: HeaderMap,
 ) -> Result<Response> {
-    let kinds = patterns_of(&query, &caller, &warnings)?;
+    let kinds = patterns_of(&query, &caller, &app.tenants.data_type_names(&caller.tenant), &warnings)?;
     let upgrade = wanted_upgrade(&headers)?;
     let after = last_event_id(&query, &headers)?;
     let subscription = match query.subscription_id {

@@ -1,7 +1,9 @@
 //! `/distribution/submit` and `/distribution/bulk-submit`
 
+use api_common::TenantId;
 use api_common::checks::take_key;
 use axum::extract::State;
+use db::Transaction;
 use distributor_api::submission::{Acceptance, AcceptedBatch, AcceptedSubmission, Batch, IdempotencyKey, Submission};
 use error::Error;
 use http::{HeaderMap, StatusCode};
@@ -9,12 +11,13 @@ use service::auth::{Principal, Right};
 use service::http::route::post;
 use service::http::{Json, Warnings};
 
-use super::app::{AppRoute, AppState, Result};
-use super::{misspelt, warnings};
+use super::app::{App, AppRoute, AppState, Result};
+use super::{misspelt, patterns, warnings};
 use crate::model::caller::Caller;
 use crate::model::stored::new_id;
 use crate::model::submission::{self, Idempotency};
 use crate::operations;
+use crate::store::{batches, distributions};
 
 /// Why a submission has no destination. Streams are not counted as destinations.
 const UNROUTED: &str =
@@ -53,6 +56,18 @@ async fn submit(
     warnings::of_submission("", &submission, &warnings);
     check_tenant_id(&principal, &submission)?;
     let mut idempotency = Idempotency::of_submission(&mut submission);
+    let submissions = std::slice::from_ref(&submission);
+    patterns::warn_of_near_types(submissions, &app.tenants.data_type_names(&caller.tenant), &warnings);
+    if let Err(invalid) = app
+        .validation
+        .check(&caller.tenant, submissions, |_| "payload".to_owned())
+        .await
+    {
+        unless_repeated(&app, invalid, &caller, &idempotency, |tx, owner, key| {
+            Ok(distributions::find_by_key(tx, owner, key)?.is_some())
+        })
+        .await?;
+    }
     // The transaction is retried if the commit's reply is lost. The key lets the retry find the first result.
     idempotency.key.get_or_insert_with(new_id);
     let callback_registered = submission.options.callback_url.is_some();
@@ -93,6 +108,18 @@ async fn submit_batch(
         check_tenant_id(&principal, submission)?;
     }
     let (id, idempotency) = (new_id(), Idempotency::of_batch(&mut batch));
+    patterns::warn_of_near_types(
+        &batch.distributions,
+        &app.tenants.data_type_names(&caller.tenant),
+        &warnings,
+    );
+    let field = |index| format!("distributions[{index}].payload");
+    if let Err(invalid) = app.validation.check(&caller.tenant, &batch.distributions, field).await {
+        unless_repeated(&app, invalid, &caller, &idempotency, |tx, owner, key| {
+            Ok(batches::find(tx, owner, &new_id(), Some(key))?.is_some())
+        })
+        .await?;
+    }
     let submitted = app
         .storage
         .write(move |cx| operations::submit::submit_batch(cx, &caller, &id, &batch, &idempotency));
@@ -112,6 +139,22 @@ async fn submit_batch(
         distribution_ids: submitted.distributions,
     };
     Ok((status_code(submitted.is_new), Json(accepted)))
+}
+
+/// Fails with `invalid` unless the request's key `is_used`. What was accepted before its schema changed must not look rejected.
+async fn unless_repeated(
+    app: &App,
+    invalid: Error,
+    caller: &Caller,
+    idempotency: &Idempotency,
+    is_used: fn(&mut dyn Transaction, &TenantId, &str) -> error::Result<bool>,
+) -> error::Result<()> {
+    let Some(key) = idempotency.key.clone() else {
+        return Err(invalid);
+    };
+    let owner = caller.tenant.clone();
+    let is_repeated = app.storage.read(move |cx| is_used(cx.tx, &owner, &key)).await?;
+    if is_repeated { Ok(()) } else { Err(invalid) }
 }
 
 /// In an open installation `tenant_id` is only a label. Otherwise it must be the sender's.

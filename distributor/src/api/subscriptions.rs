@@ -65,6 +65,7 @@ async fn change(
         limiting.reject(&warnings)?;
     }
     let (channels, now) = (app.channels.clone(), app.storage.clock.timestamp());
+    let data_types = app.tenants.data_type_names(&caller.tenant);
     let changed = app.write_subscribers(move |cx| {
         let stored = change_subscription(cx, &caller, &name, change.clone(), &channels)?;
         Ok((
@@ -73,7 +74,7 @@ async fn change(
         ))
     });
     let (stored, shown) = changed.await?;
-    warnings::of_subscription(&stored.spec, stored.creator, now, &warnings);
+    warnings::of_subscription(&stored.spec, stored.creator, now, &data_types, &warnings);
     Ok(Json(shown))
 }
 

@@ -17,11 +17,23 @@ use crate::model::destination::Destination;
 use crate::model::submission::configuration_of;
 use crate::model::subscription::{ChannelAddress, address, address_field, schedule};
 
-pub(super) fn of_destination(destination: &Destination, configuration: &Configuration, warnings: &Warnings) {
+/// Here and below, `registered` are the names of the tenant's data types.
+pub(super) fn of_destination(
+    destination: &Destination,
+    configuration: &Configuration,
+    registered: &[String],
+    warnings: &Warnings,
+) {
     of_configuration("configuration.", configuration, warnings);
     of_field_mapping(&destination.field_mapping, warnings);
     let events = Events::Published(destination.creator);
-    patterns::warn("configuration.events", &configuration.events, events, warnings);
+    patterns::warn(
+        "configuration.events",
+        &configuration.events,
+        events,
+        registered,
+        warnings,
+    );
 }
 
 /// Warns of the fields that the protocol does not use. `prefix` comes before their names.
@@ -99,12 +111,13 @@ pub(super) fn of_submission(prefix: &str, submission: &Submission, warnings: &Wa
     }
 }
 
-pub(super) fn of_rule(rule: &Rule, warnings: &Warnings) {
+pub(super) fn of_rule(rule: &Rule, registered: &[String], warnings: &Warnings) {
     let (conditions, actions) = (&rule.conditions, &rule.actions);
     patterns::warn(
         "conditions.events",
         &conditions.events,
         Events::Published(Creator::Staff),
+        registered,
         warnings,
     );
     if actions.template.as_ref().is_some_and(has_double_braces) {
@@ -128,7 +141,13 @@ fn has_double_braces(template: &Json) -> bool {
     template.to_string().replace("${", "$").contains("{{")
 }
 
-pub(super) fn of_subscription(spec: &Subscription, creator: Creator, now: Timestamp, warnings: &Warnings) {
+pub(super) fn of_subscription(
+    spec: &Subscription,
+    creator: Creator,
+    now: Timestamp,
+    registered: &[String],
+    warnings: &Warnings,
+) {
     if let Ok(Some(schedule)) = schedule(spec) {
         schedule
             .warnings(now)
@@ -136,7 +155,7 @@ pub(super) fn of_subscription(spec: &Subscription, creator: Creator, now: Timest
             .for_each(|warning| warnings.add(warning));
     }
     of_report_types(spec, creator, warnings);
-    of_filters(spec, creator, warnings);
+    of_filters(spec, creator, registered, warnings);
     of_channels(spec, warnings);
     if spec.all_tenants && spec.is_event_driven() {
         warnings.add(
@@ -163,14 +182,20 @@ fn of_report_types(spec: &Subscription, creator: Creator, warnings: &Warnings) {
     }
 }
 
-fn of_filters(spec: &Subscription, creator: Creator, warnings: &Warnings) {
+fn of_filters(spec: &Subscription, creator: Creator, registered: &[String], warnings: &Warnings) {
     let filters = &spec.filters;
     if spec.is_event_driven() {
-        patterns::warn("filters.events", &filters.events, Events::Published(creator), warnings);
+        patterns::warn(
+            "filters.events",
+            &filters.events,
+            Events::Published(creator),
+            registered,
+            warnings,
+        );
         return;
     }
     if spec.report_types.contains(&ReportType::Collected) {
-        patterns::warn("filters.events", &filters.events, Events::Orders, warnings);
+        patterns::warn("filters.events", &filters.events, Events::Orders, &[], warnings);
     } else if !filters.events.is_empty() {
         warnings.add("filters.events has no effect on these reports; it selects the steps of a SCHEDULED_REPORT");
     }

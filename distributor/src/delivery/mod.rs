@@ -31,6 +31,8 @@ use crate::store::{delivery_health, destinations};
 const MAINTENANCE_PAUSE: Duration = Duration::from_mins(1);
 /// Pause after an error of the database.
 const DATABASE_PAUSE: Duration = Duration::from_secs(5);
+/// The outcome for a delivery of a suspended tenant.
+const SUSPENDED: Outcome = Outcome::Later(jobs::queue::HELD);
 
 /// Counts attempts by their result.
 #[derive(Debug)]
@@ -78,6 +80,11 @@ impl Attempt {
             sent: None,
             reached: None,
         }
+    }
+
+    /// Nothing was sent, because the tenant is suspended.
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.verdict.outcome == SUSPENDED
     }
 
     pub(crate) fn expired() -> Self {
@@ -146,6 +153,9 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
     let Some(delivery) = deliveries::outgoing(cx.tx, id)? else {
         return Ok(Loaded::Skipped(dead("the distribution was deleted")));
     };
+    if delivery.suspended_at.is_some() {
+        return Ok(Loaded::Skipped(SUSPENDED));
+    }
     let (configuration, secrets, renamed, creator) = match (&delivery.destination_id, &delivery.target) {
         (None, None) => return Err(Error::internal("the delivery has neither a destination nor a target")),
         (None, Some(target)) => {

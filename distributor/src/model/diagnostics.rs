@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use api_common::TenantId;
 use clock::Timestamp;
-use db::Json;
 use distributor_api::Creator;
 use distributor_api::ownership::CreatedBy;
 use distributor_api::rule::Listed;
 use expr::Evaluated;
 use serde::Deserialize;
+
+use super::vault::{StoredJson, Vault};
 
 /// Most warnings that are kept for one row.
 const WARNINGS_MAX: usize = 5;
@@ -80,15 +81,27 @@ impl Diagnostics {
 
 /// The columns of a rule or subscription that hold its warnings.
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct StoredWarnings {
+pub(crate) struct StoredWarnings<T = Vec<String>> {
     /// Newest first.
-    warnings: Option<Json<Vec<String>>>,
+    warnings: Option<T>,
     warned_at: Option<Timestamp>,
+}
+
+/// They may quote payloads, so they are stored like those.
+pub(crate) type WarningColumns = StoredWarnings<StoredJson<Vec<String>>>;
+
+impl WarningColumns {
+    pub(crate) fn open(self, vault: &Vault) -> Result<StoredWarnings, db::DbError> {
+        Ok(StoredWarnings {
+            warnings: self.warnings.map(|texts| vault.open_json(texts)).transpose()?,
+            warned_at: self.warned_at,
+        })
+    }
 }
 
 impl StoredWarnings {
     fn into_texts(self) -> Vec<String> {
-        self.warnings.map(|texts| texts.0).unwrap_or_default()
+        self.warnings.unwrap_or_default()
     }
 
     /// What `reader` gets to see of the warnings of a row of `creator`.

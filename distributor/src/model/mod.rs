@@ -8,6 +8,7 @@
 //!   the limits and the warnings of users' expressions
 //! - `subscription`: who gets reports; `due`, `schedule`, `period`: when; `report`, `tally`: what they say
 //! - `presentation`, `local_time`, `spreadsheet`, `order_table`, `report_file`: how people get them; `all_tenants`: who may count all orders
+//! - `event_types`: the catalogue of what is sent; `schema`: the JSON Schemas of tenants' own types; `tenant`: their limits
 //! - `caller`: who sends a request; `ownership`: whose rows they read; `page`: which part of a list they get; `task`: the jobs
 //! - `message`, `lists`: how messages are found and counted; `waiting`: why one has not arrived
 
@@ -23,6 +24,7 @@ pub(crate) mod diagnostics;
 pub(crate) mod distribution;
 pub(crate) mod due;
 pub(crate) mod event;
+pub(crate) mod event_types;
 pub(crate) mod filter;
 pub(crate) mod generation;
 pub(crate) mod keyring;
@@ -43,12 +45,14 @@ pub(crate) mod report;
 pub(crate) mod report_file;
 pub(crate) mod rule;
 pub(crate) mod schedule;
+pub(crate) mod schema;
 pub(crate) mod spreadsheet;
 pub(crate) mod stored;
 pub(crate) mod submission;
 pub(crate) mod subscription;
 pub(crate) mod tally;
 pub(crate) mod task;
+pub(crate) mod tenant;
 pub(crate) mod vault;
 pub(crate) mod waiting;
 pub(crate) mod webhook;

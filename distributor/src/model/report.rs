@@ -8,6 +8,7 @@ use distributor_api::DistributionId;
 use distributor_api::audit::AuditEntry;
 use distributor_api::subscription::{Channel, ReportType, Subscription};
 use domain::delivery::DeliveryStatus;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::period::month_or_day;
@@ -17,12 +18,12 @@ use super::report_file::{Description, File};
 /// The `source_service` in the metadata of events.
 pub(crate) const SOURCE_SERVICE: &str = "distributor";
 
-#[derive(Debug, Serialize)]
-pub(crate) struct Report {
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Report<C = Content> {
     #[serde(skip)]
     pub(crate) kind: ReportType,
     #[serde(flatten)]
-    pub(crate) content: Content,
+    pub(crate) content: C,
     pub(crate) period: Period,
     /// From evaluating the filter.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -45,7 +46,7 @@ impl Report {
     }
 }
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Period {
     pub(crate) from: Timestamp,
     pub(crate) to: Timestamp,
@@ -62,17 +63,17 @@ pub(crate) enum Content {
     Empty {},
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Missed {
     pub(crate) missed: Vec<Objective>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Audit {
     pub(crate) entries: Vec<AuditLine>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct AuditLine {
     #[serde(flatten)]
     pub(crate) entry: AuditEntry,
@@ -81,7 +82,7 @@ pub(crate) struct AuditLine {
     pub(crate) tenant: Option<String>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Performance {
     pub(crate) orders: OrderCounts,
     pub(crate) minutes_to_a_drone: Percentiles,
@@ -96,7 +97,7 @@ pub(crate) struct Performance {
     pub(crate) complete: bool,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct OrderCounts {
     pub(crate) placed: usize,
     pub(crate) delivered: usize,
@@ -117,7 +118,7 @@ impl AddAssign for OrderCounts {
     }
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Percentiles {
     #[serde(rename = "half_within")]
     pub(crate) p50: Option<f64>,
@@ -125,7 +126,7 @@ pub(crate) struct Percentiles {
     pub(crate) p95: Option<f64>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Objective {
     pub(crate) name: String,
     pub(crate) orders: u64,
@@ -134,7 +135,7 @@ pub(crate) struct Objective {
     pub(crate) verdict: String,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Risks {
     /// The number of orders that failed, were cancelled or came late. `orders` has the first of them.
     pub(crate) at_risk: usize,
@@ -143,7 +144,7 @@ pub(crate) struct Risks {
     pub(crate) complete: bool,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct OrderAtRisk {
     pub(crate) id: String,
     pub(crate) reference: Option<String>,
@@ -154,14 +155,14 @@ pub(crate) struct OrderAtRisk {
     pub(crate) tenant: Option<String>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Steps {
     /// The number of steps in the period. `events` has some of them.
     pub(crate) count: usize,
     pub(crate) events: Vec<Step>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Step {
     #[serde(rename = "type")]
     pub(crate) kind: String,
@@ -173,7 +174,7 @@ pub(crate) struct Step {
 }
 
 /// The recipients of an event. Streams store it, so the keys stay in alphabetical order.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct EventRouting<'a> {
     pub(crate) delivery_channels: &'a [Channel],
     pub(crate) routing_key: &'a str,
@@ -194,7 +195,7 @@ impl<'a> EventRouting<'a> {
 }
 
 /// The payload of the event `report_distributed`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct ReportDistributed<'a> {
     pub(crate) event_id: String,
     pub(crate) timestamp: Timestamp,
@@ -203,7 +204,7 @@ pub(crate) struct ReportDistributed<'a> {
     pub(crate) metadata: ReportMetadata<'a>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct ReportData<'a> {
     pub(crate) report_id: &'a DistributionId,
     pub(crate) report_type: &'a str,
@@ -234,7 +235,7 @@ impl<'a> ReportData<'a> {
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct ReportMetadata<'a> {
     pub(crate) source_service: &'static str,
     pub(crate) subscription_id: &'a str,

@@ -10,6 +10,7 @@ use expr::Json;
 use jiff::tz::TimeZone;
 use lettre::message::header::ContentType;
 use ring::digest::{SHA256, digest};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::configuration::EndpointCheck;
@@ -62,7 +63,7 @@ impl File {
 }
 
 /// The payload of a submitted file. The bytes are stored apart, so that filters, streams and lists stay fast.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Description {
     pub(crate) title: String,
     pub(crate) report_period: Option<String>,

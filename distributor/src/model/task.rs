@@ -1,6 +1,6 @@
 //! The distributor's jobs.
 
-use api_common::id;
+use api_common::{TenantId, id};
 use distributor_api::DestinationId;
 use serde::{Deserialize, Serialize};
 
@@ -19,4 +19,6 @@ pub(crate) enum Task {
     Check(DestinationId),
     /// Generates a subscription's due reports.
     Report(SubscriptionKey),
+    /// Releases the deliveries that were held while a tenant was suspended.
+    Resume(TenantId),
 }

@@ -1,7 +1,7 @@
 //! Seals what a stolen database must not reveal: secrets, configurations whose headers may hold passwords, and with
 //! `ENCRYPT_PAYLOADS` the payloads.
 
-pub(crate) use db_service::vault::{Sealed, SealedText, StoredPayload, Vault, new_key};
+pub(crate) use db_service::vault::{Sealed, SealedText, StoredJson, StoredPayload, Vault, new_key};
 use error::Result;
 use outbound::signature::SECRET_PREFIX;
 

@@ -8,6 +8,7 @@
 //! - `configure`: stores destinations, rules and subscriptions; `reports`: sends a report
 //! - `change`, `delete`: change and delete those; `references`: what names a destination
 //! - `callbacks`: the secret that signs them; `privacy`: exports and erases
+//! - `tenants`, `data_types`: change a tenant's settings and schemas
 //! - `messages`: opens and resends a message; `notices`: reports a destination's trouble
 
 pub(crate) mod callbacks;
@@ -16,6 +17,7 @@ pub(crate) mod completion;
 pub(crate) mod configure;
 mod context;
 pub(crate) mod control;
+pub(crate) mod data_types;
 pub(crate) mod delete;
 pub(crate) mod messages;
 pub(crate) mod notices;
@@ -25,5 +27,6 @@ pub(crate) mod report_files;
 pub(crate) mod reports;
 pub(crate) mod routing;
 pub(crate) mod submit;
+pub(crate) mod tenants;
 
 pub(crate) use self::context::{Context, Storage};

@@ -77,7 +77,7 @@ impl Router {
         let (mut routing, inputs) = (Routing::default(), LazyCell::new(|| event.inputs()));
         for rule in self.rules.iter().filter(|rule| rule.covers(event)) {
             let diagnostics = rule.apply(event.at, &inputs, &self.destinations, &mut routing);
-            warnings::record(cx.tx, Subject::Rule(&rule.id), &diagnostics, cx.now)?;
+            warnings::record(cx.tx, cx.vault, Subject::Rule(&rule.id), &diagnostics, cx.now)?;
         }
         Ok(routing)
     }
@@ -94,7 +94,7 @@ impl Router {
             let mut diagnostics = Diagnostics::default();
             // Asking for the condition first avoids parsing the payload.
             let is_wanted = !filter.has_condition() || filter.holds_within(allowance, &inputs, &mut diagnostics);
-            warnings::record(cx.tx, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;
+            warnings::record(cx.tx, cx.vault, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;
             if is_wanted && stored.spec.kind() == SubscriptionType::Triggered {
                 // The report follows shortly, or when the pause since the last one ends.
                 subscriptions::set_triggered(cx.tx, &stored.id, event.chain, cx.now)?;
@@ -154,6 +154,6 @@ pub(super) fn route_to_subscription(
         streams::add(cx.tx, cx.vault, &stored.owner, Some(stored), event, cx.now)?;
     }
     let (receivers, diagnostics) = stored.receivers(registered, cx.vault)?;
-    warnings::record(cx.tx, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;
+    warnings::record(cx.tx, cx.vault, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;
     Ok(receivers)
 }

@@ -80,7 +80,13 @@ pub(crate) fn record(cx: &mut Context<'_>, job: &Job, generated: &Generated) -> 
     let Some(stored) = subscriptions::find(cx.tx, cx.vault, id)? else {
         return settle(cx.tx, job, &Outcome::Done, cx.now);
     };
-    warnings::record(cx.tx, Subject::Subscription(id), &generated.diagnostics, cx.now)?;
+    warnings::record(
+        cx.tx,
+        cx.vault,
+        Subject::Subscription(id),
+        &generated.diagnostics,
+        cx.now,
+    )?;
     let next = due::next(&stored, !generated.reports.is_empty(), cx.now)?;
     let outcome = next.map_or(Outcome::Done, |at| Outcome::Later(at.as_millis()));
     let settled = settle(cx.tx, job, &outcome, cx.now)?;
@@ -101,6 +107,7 @@ pub(crate) fn abandon(cx: &mut Context<'_>, id: &SubscriptionKey, reason: &str) 
     ));
     Ok(warnings::record(
         cx.tx,
+        cx.vault,
         Subject::Subscription(id),
         &diagnostics,
         cx.now,

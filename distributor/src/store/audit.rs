@@ -26,6 +26,8 @@ pub(crate) enum Resource<'a> {
     DestinationOf(&'a DestinationId, Creator),
     Subscription(&'a SubscriptionKey, Creator),
     Rule(&'a str),
+    Tenant(&'a TenantId),
+    DataType(&'a str),
     /// A tenant has one, so it has no id.
     CallbackSecret,
     /// The log outlives an erasure, so it does not name the person.
@@ -72,6 +74,8 @@ pub(crate) fn record(
         Resource::Subscription(id, creator) => (ResourceType::Subscription, id.as_str(), creator),
         Resource::Rule(name) => (ResourceType::Rule, name, Creator::Staff),
         Resource::CallbackSecret => (ResourceType::CallbackSecret, "", Creator::Staff),
+        Resource::Tenant(id) => (ResourceType::Tenant, id.as_str(), Creator::Staff),
+        Resource::DataType(name) => (ResourceType::DataType, name, Creator::Staff),
         Resource::Person => (ResourceType::Person, "", Creator::Staff),
     };
     let row = NewEntry {

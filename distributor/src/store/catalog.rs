@@ -15,7 +15,7 @@ use super::rules::StoredRule;
 use crate::model::caller::Caller;
 use crate::model::change::masked_address;
 use crate::model::destination::Destination;
-use crate::model::diagnostics::StoredWarnings;
+use crate::model::diagnostics::{StoredWarnings, WarningColumns};
 use crate::model::filter::Filter;
 use crate::model::ownership::{Provenance, Selection};
 use crate::model::stored::null_as_default;
@@ -109,15 +109,16 @@ fn listed_columns<T: serde::de::DeserializeOwned>() -> String {
 /// Adds where a rule or subscription of `creator` comes from, and its warnings. `defects` are those that show without any event.
 fn listed<T>(
     row: &Row,
+    vault: &Vault,
     caller: &Caller,
     creator: Creator,
     item: T,
     defects: impl IntoIterator<Item = String>,
 ) -> Result<Listed<T>> {
-    let (warnings, Provenance { owner, created_by }): (StoredWarnings, _) = (row.parse()?, row.parse()?);
+    let (warnings, Provenance { owner, created_by }): (WarningColumns, _) = (row.parse()?, row.parse()?);
     // Warnings may quote payloads, which stay within their tenant.
     let warnings = if owner == caller.tenant {
-        warnings
+        warnings.open(vault)?
     } else {
         StoredWarnings::default()
     };
@@ -130,6 +131,7 @@ fn listed<T>(
 /// The rules, highest priority first. With a `name`, only that one.
 pub(crate) fn rules(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     caller: &Caller,
     selection: &Selection,
     name: Option<&str>,
@@ -146,14 +148,22 @@ pub(crate) fn rules(
         let stored: StoredRule = row.parse()?;
         let (creator, parsed) = (stored.creator, stored.parsed());
         let defects = parsed.defects();
-        listed(row, caller, creator, parsed.rule, defects)
+        listed(row, vault, caller, creator, parsed.rule, defects)
     };
     let rules = rows.iter().map(shown).collect::<Result<_>>()?;
     Ok(RuleList { rules, pagination })
 }
 
-pub(crate) fn rule(tx: &mut dyn Transaction, caller: &Caller, owner: &TenantId, name: &str) -> Result<Listed<Rule>> {
-    let found = rules(tx, caller, &Selection::of_tenant(owner), Some(name))?.rules.pop();
+pub(crate) fn rule(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    caller: &Caller,
+    owner: &TenantId,
+    name: &str,
+) -> Result<Listed<Rule>> {
+    let found = rules(tx, vault, caller, &Selection::of_tenant(owner), Some(name))?
+        .rules
+        .pop();
     found.ok_or_else(|| Error::not_found(format!("no rule {name:?}")))
 }
 
@@ -188,7 +198,7 @@ fn find_subscriptions(
         }
         spec.creator = Some(creator);
         let defect = Filter::new(&spec.filters).defect();
-        listed(row, caller, creator, spec, defect)
+        listed(row, vault, caller, creator, spec, defect)
     };
     Ok(SubscriptionList {
         subscriptions: rows.iter().map(shown).collect::<Result<_>>()?,

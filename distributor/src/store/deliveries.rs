@@ -100,12 +100,15 @@ pub(crate) struct Outgoing {
     #[serde(with = "null_as_default")]
     pub(crate) chain: Chain,
     pub(crate) payload: StoredPayload,
+    /// Of its tenant.
+    pub(crate) suspended_at: Option<Timestamp>,
 }
 
 pub(crate) fn outgoing(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Outgoing>> {
     tx.query_opt(
         "SELECT destination_id, target, d.creator, is_test, data_type, created_at, sequence, max_retries, chain, payload,
-             j.priority, order_id, d.distribution_id, presentation, reached
+             j.priority, order_id, d.distribution_id, presentation, reached,
+             (SELECT suspended_at FROM tenant_settings WHERE tenant = j.owner) AS suspended_at
          FROM distribution_deliveries AS d
          JOIN distribution_jobs AS j ON j.id = d.distribution_id
          JOIN distribution_payloads AS p ON p.distribution_id = j.id

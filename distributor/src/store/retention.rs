@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{Transaction, params, select, sql};
+use db::{Transaction, params, sql};
 use distributor_api::DistributionId;
 use serde::Deserialize;
 
@@ -69,18 +69,37 @@ pub(crate) fn delete_audit_entries(tx: &mut dyn Transaction, before: Timestamp) 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Ended {
     pub(crate) id: DistributionId,
+    pub(crate) owner: TenantId,
     pub(crate) completed_at: Timestamp,
+    /// Its tenant's own.
+    pub(crate) retention_days: Option<u32>,
 }
 
-/// The distributions that ended first.
-pub(crate) fn oldest_ended(tx: &mut dyn Transaction, limit: u64) -> Result<Vec<Ended>> {
-    tx.query_as(
-        select!(
-            Ended,
-            "FROM distribution_jobs WHERE completed_at IS NOT NULL ORDER BY completed_at LIMIT $1"
-        ),
-        params![limit],
-    )
+/// Selects [`Ended`] from `distribution_jobs AS j`.
+const ENDED: &str = "j.id, j.owner, j.completed_at, (SELECT retention_days FROM tenant_settings WHERE tenant = j.owner) AS retention_days";
+
+/// For each tenant, the distribution that ended first.
+pub(crate) fn oldest_of_each(tx: &mut dyn Transaction) -> Result<Vec<Ended>> {
+    const FIRST: &str = "ORDER BY owner, completed_at LIMIT 1";
+    // It jumps from one owner to the next in the index.
+    let query = sql!(
+        "WITH RECURSIVE oldest AS (
+             SELECT id, owner, completed_at FROM distribution_jobs
+             WHERE id = (SELECT id FROM distribution_jobs WHERE completed_at IS NOT NULL {FIRST})
+             UNION ALL
+             SELECT next.id, next.owner, next.completed_at FROM oldest JOIN distribution_jobs AS next ON next.id = (
+                 SELECT id FROM distribution_jobs WHERE completed_at IS NOT NULL AND owner > oldest.owner {FIRST}))
+         SELECT {ENDED} FROM oldest AS j"
+    );
+    tx.query_as(query, &[])
+}
+
+/// The distribution of the same tenant that is the oldest now that `deleted` is gone.
+pub(crate) fn oldest_after(tx: &mut dyn Transaction, deleted: &Ended) -> Result<Option<Ended>> {
+    let query = sql!(
+        "SELECT {ENDED} FROM distribution_jobs AS j WHERE owner = $1 AND completed_at >= $2 ORDER BY completed_at LIMIT 1"
+    );
+    tx.query_opt(query, params![deleted.owner, deleted.completed_at])
 }
 
 /// Deletes a distribution with all that belongs to it.

@@ -2,12 +2,13 @@
 
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{Json, Transaction, columns, params};
+use db::{Transaction, columns, params};
 
 use super::Result;
-use crate::model::diagnostics::{Diagnostics, StoredWarnings};
+use crate::model::diagnostics::{Diagnostics, WarningColumns};
 use crate::model::rule::RuleId;
 use crate::model::task::SubscriptionKey;
+use crate::model::vault::Vault;
 
 const RULES: &str = "distribution_rules";
 const SUBSCRIPTIONS: &str = "report_subscriptions";
@@ -22,6 +23,7 @@ pub(crate) enum Subject<'a> {
 /// Adds warnings to those that are stored with `subject`. Without warnings it costs no query.
 pub(crate) fn record(
     tx: &mut dyn Transaction,
+    vault: &Vault,
     subject: Subject<'_>,
     diagnostics: &Diagnostics,
     now: Timestamp,
@@ -33,15 +35,16 @@ pub(crate) fn record(
         Subject::Rule(id) => (RULES, id.as_str()),
         Subject::Subscription(id) => (SUBSCRIPTIONS, id.as_str()),
     };
-    let query = format!("SELECT {} FROM {table} WHERE id = $1", columns::<StoredWarnings>());
-    let stored = tx.query_opt(&query, params![id])?;
+    let query = format!("SELECT {} FROM {table} WHERE id = $1", columns::<WarningColumns>());
+    let stored = tx.query_opt::<WarningColumns>(&query, params![id])?;
+    let stored = stored.map(|stored| stored.open(vault)).transpose()?;
     let Some(merged) = stored.and_then(|stored| diagnostics.merge(stored, now)) else {
         return Ok(());
     };
     // The texts may quote a payload, which must stay out of the log.
     tracing::warn!(table, id, "a filter or template has warnings; its listing shows them");
     let update = format!("UPDATE {table} SET warnings = $2, warned_at = $3 WHERE id = $1");
-    tx.send(&update, params![id, Json(merged), now])
+    tx.send(&update, params![id, vault.seal_json(&merged)?, now])
 }
 
 /// Deletes all warnings of `owner`.

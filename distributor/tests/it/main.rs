@@ -10,6 +10,8 @@ mod customers;
 mod delivery_health;
 mod destinations;
 mod editing;
+mod encryption;
+mod event_types;
 mod events;
 mod files;
 mod filters;
@@ -36,6 +38,7 @@ mod signing;
 mod sshd;
 mod streams;
 mod submissions;
+mod tenants;
 mod values;
 mod warnings;
 

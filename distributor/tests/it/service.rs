@@ -115,6 +115,13 @@ impl Distributor {
         self.start_again().await;
     }
 
+    /// Kills it, and starts it with other flags.
+    pub(crate) async fn restart_with(&mut self, flags: &[&str]) {
+        self.kill().await;
+        self.flags = flags.iter().map(ToString::to_string).collect();
+        self.start_again().await;
+    }
+
     /// Another distributor with the same settings.
     pub(crate) async fn another(&self) -> Self {
         let mut distributor = Self {

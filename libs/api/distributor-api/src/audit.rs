@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::destination::DestinationStatus;
 use crate::schema::Date;
+use crate::tenant::Tenant;
 use crate::values::{DeliveryId, LIMIT_DEFAULT, LIMIT_MAX};
 
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
@@ -53,6 +54,10 @@ pub enum AuditAction {
     Subscribe,
     Add,
     Erase,
+    Suspend,
+    Resume,
+    /// A tenant has returned to the defaults.
+    Reset,
     /// A destination keeps failing.
     Fail,
     /// A message has arrived again.
@@ -71,6 +76,9 @@ pub enum ResourceType {
     #[serde(rename = "callback_secret")]
     CallbackSecret,
     Person,
+    Tenant,
+    #[serde(rename = "data_type")]
+    DataType,
 }
 
 /// Its fields depend on the action.
@@ -87,5 +95,6 @@ pub enum AuditDetails {
     Replay { replayed: u64 },
     Resend { webhook_id: DeliveryId },
     Erasure { distributions: usize },
+    Tenant { tenant: Box<Tenant> },
     Empty {},
 }

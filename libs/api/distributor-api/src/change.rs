@@ -12,7 +12,7 @@ use crate::subscription::{Channel, Format, ReportType, SubscriptionStatus, Subsc
 use crate::values::{Creator, Priority, TEXT_MAX};
 
 /// Tells `null` from a missing field.
-fn keep_null<'a, D: Deserializer<'a>, T: Deserialize<'a>>(field: D) -> Result<Option<Option<T>>, D::Error> {
+pub(crate) fn keep_null<'a, D: Deserializer<'a>, T: Deserialize<'a>>(field: D) -> Result<Option<Option<T>>, D::Error> {
     Option::deserialize(field).map(Some)
 }
 

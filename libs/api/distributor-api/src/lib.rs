@@ -12,6 +12,7 @@ pub mod audit;
 pub mod change;
 pub mod destination;
 pub mod distribution;
+pub mod event_type;
 pub mod health;
 pub mod message;
 pub mod ownership;
@@ -23,6 +24,7 @@ pub mod secret;
 pub mod stream;
 pub mod submission;
 pub mod subscription;
+pub mod tenant;
 mod values;
 
 pub use self::values::{
