@@ -293,9 +293,13 @@ pub(crate) fn resend(
         due_at: now,
         expires_at: now + TIMEOUT_DEFAULT,
     };
-    // Only a failed delivery still has a job. The others get one back, which is past its first run.
+    // Only a failed delivery still has a job. The others get one back. Its runs are counted on from the time, which is above
+    // all earlier ones, so that a worker that was taken over long ago cannot record a result.
     if job.enqueue_new(tx)? {
-        tx.send("UPDATE jobs SET state = 'dead', run = 1 WHERE id = $1", params![id])?;
+        tx.send(
+            "UPDATE jobs SET state = 'dead', run = $2 WHERE id = $1",
+            params![id, now],
+        )?;
     }
     replay(tx, id, now)
 }
