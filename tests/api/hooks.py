@@ -41,6 +41,8 @@ def before_call(context, case, kwargs):
     prepare(body)
     name_receivers(body)
     replace_endpoint(body.get("configuration"))
+    if case.method.upper() == "PATCH" and isinstance(body.get("health_check"), dict):
+        body["health_check"].setdefault("endpoint", RECEIVER)  # the destination may have no check yet
     options = body.get("options")
     key = options.get("idempotency_key") if isinstance(options, dict) else None
     if isinstance(key, str) and key.isprintable() and 0 < len(key) <= KEY_MAX:

@@ -6,8 +6,8 @@ use api_common::checks::period;
 use axum::extract::State;
 use distributor_api::audit::AuditAction;
 use distributor_api::destination::{
-    AcceptedTest, DeletedDestination, DestinationDetails, DestinationList, DestinationQuery, DestinationWithSecret,
-    NewDestination, Protocol, ReplayPeriod, WithoutCreator,
+    AcceptedTest, DeletedDestination, DestinationDetails, DestinationList, DestinationPatch, DestinationQuery,
+    DestinationWithSecret, NewDestination, Protocol, ReplayPeriod, WithoutCreator,
 };
 use distributor_api::distribution::Replayed;
 use distributor_api::ownership::{ListQuery, TenantQuery};
@@ -42,6 +42,7 @@ pub(super) fn routes() -> [AppRoute; 9] {
             .errors(&[404]),
         patch("/destinations/{id}", Right::ChangeOwn, change)
             .doc("patchDestination", "Change some fields or headers of a destination")
+            .request::<DestinationPatch>()
             .errors(&[404, 409]),
         put("/destinations/{id}", Right::ChangeOwn, change)
             .doc(

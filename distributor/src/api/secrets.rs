@@ -6,6 +6,8 @@ use distributor_api::DestinationId;
 use distributor_api::audit::AuditAction;
 use distributor_api::destination::DestinationWithSecret;
 use distributor_api::secret::{CallbackSecret, Rotation};
+use http::header::CACHE_CONTROL;
+use http::{HeaderMap, HeaderValue};
 use service::auth::Right;
 use service::http::route::{Input, Route, get, post};
 use service::http::{ApiError, Json, Path, Warnings};
@@ -87,7 +89,7 @@ async fn rotate(
     rotated.await.map(Json)
 }
 
-async fn show_for_callbacks(State(app): AppState, caller: Caller) -> Result<Json<CallbackSecret>> {
+async fn show_for_callbacks(State(app): AppState, caller: Caller) -> Result<(HeaderMap, Json<CallbackSecret>)> {
     let owner = caller.tenant.clone();
     let found = app.storage.read(move |cx| Ok(callback_secrets::find(cx.tx, &owner)?));
     let keyring = match found.await? {
@@ -100,7 +102,9 @@ async fn show_for_callbacks(State(app): AppState, caller: Caller) -> Result<Json
         }
     };
     let secret = app.storage.vault.open_text(&keyring.secret)?;
-    Ok(Json(CallbackSecret { secret }))
+    // A browser would keep the response to a GET on its disk.
+    let headers = HeaderMap::from_iter([(CACHE_CONTROL, HeaderValue::from_static("no-store"))]);
+    Ok((headers, Json(CallbackSecret { secret })))
 }
 
 async fn rotate_for_callbacks(State(app): AppState, caller: Caller, next: NextSecret) -> Result<Json<CallbackSecret>> {

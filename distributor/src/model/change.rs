@@ -16,6 +16,9 @@ use super::masked_url;
 use super::masking::Unmasker;
 use super::subscription::{address_field, shortened};
 
+/// Messages to a subscription's URL are not signed, so its path may be what protects it, as with Slack.
+const MASKED_AS: Protocol = Protocol::Slack;
+
 fn set<T>(field: &mut T, value: Option<T>) {
     if let Some(value) = value {
         *field = value;
@@ -112,30 +115,19 @@ fn changed_addresses(
             .get(channel)
             .is_none_or(|given| *given == Some(shortened(address)))
         {
-            given.insert(*channel, Some(masked_address(*channel, address)));
+            given.insert(*channel, Some(masked_address(address)));
         }
     }
     let mut addresses = BTreeMap::new();
     for (channel, address) in given {
         let Some(address) = address else { continue };
         let (field, old) = (address_field(channel), stored.get(&channel).map(String::as_str));
-        addresses.insert(channel, unmasker.url(&field, &address, old, masked_as(channel))?);
+        addresses.insert(channel, unmasker.url(&field, &address, old, MASKED_AS)?);
     }
     Ok(addresses)
 }
 
 /// The address of a channel, as responses show it.
-pub(crate) fn masked_address(channel: Channel, address: &str) -> String {
-    masked_url::mask(address, masked_as(channel))
-}
-
-/// The protocol that says which parts of a channel's address are secret.
-fn masked_as(channel: Channel) -> Protocol {
-    match channel {
-        Channel::SlackIntegration => Protocol::Slack,
-        Channel::MobilePush => Protocol::MobilePush,
-        Channel::Email | Channel::ApiWebhook | Channel::Sftp | Channel::S3 | Channel::DashboardNotification => {
-            Protocol::Rest
-        }
-    }
+pub(crate) fn masked_address(address: &str) -> String {
+    masked_url::mask(address, MASKED_AS)
 }

@@ -8,7 +8,7 @@ use clock::Timestamp;
 use db::Json;
 use distributor_api::destination::{
     DestinationChange, DestinationDetails, DestinationStatus, DestinationSummary, DestinationWithSecret, HealthCheck,
-    HealthStatus, INTERVAL_SEC, NewDestination, Protocol, TIMEOUT_SEC, TransformConfig,
+    HealthStatus, NewDestination, Protocol, TransformConfig,
 };
 use distributor_api::health::DeliveryHealth;
 use distributor_api::secret::MASK;
@@ -21,11 +21,11 @@ use super::configuration::{Configuration, EndpointCheck};
 use super::event::{Event, matches};
 use super::generation::Generation;
 use super::keyring::{Keyring, NextSecret, own_or_random};
-use super::masked_url;
 use super::masking::{Unmasker, Update};
 use super::ownership::Key;
 use super::stored::{new_id, null_as_default};
 use super::vault::{Sealed, SealedText, Vault};
+use super::{health_check, masked_url};
 
 /// A registered destination, and its row in `destinations`. What is sealed is opened only where it is needed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -111,7 +111,7 @@ impl Destination {
     /// Validates `change`, and overlays the destination with the fields that it sets.
     pub(crate) fn changed(
         self,
-        mut change: DestinationChange,
+        change: DestinationChange,
         caller: &Caller,
         update: Update,
         endpoints: &dyn EndpointCheck,
@@ -124,11 +124,15 @@ impl Destination {
         let (stored, given) = (vault.open(&self.configuration)?, change.configuration.clone());
         let configuration = unmasker.configuration(stored, protocol, given.unwrap_or_default(), update);
         let configuration = configuration.map_err(in_configuration)?;
-        let (check, has_other_check) = self.changed_health_check(change.health_check.clone(), &mut unmasker, vault)?;
-        change.health_check = change.health_check.map(|_| check);
+        let old_check = self.open_health_check(vault)?;
+        let check = health_check::changed(old_check.as_ref(), change.health_check.as_ref(), update, &mut unmasker)?;
+        let has_other_check = check.is_some() && check != old_check;
         let is_redirected = unmasker.has_moved() || has_other_check || protocol != self.protocol;
         let creator = assign_creator(sender, Some(self.creator), change.creator, is_redirected)?;
-        check_change(&change, creator, endpoints)?;
+        check_change(&change)?;
+        if let Some(check) = check.as_ref().filter(|_| change.health_check.is_some()) {
+            health_check::validate(check, creator, endpoints)?;
+        }
 
         // A destination whose address is no longer allowed can still be switched off.
         let is_reconfigured = change.configuration.is_some() || change.protocol.is_some() || creator != self.creator;
@@ -139,7 +143,7 @@ impl Destination {
             protocol: _,
             configuration: _,
             transform_config,
-            health_check,
+            health_check: _,
             tags,
             status,
             creator: _,
@@ -164,31 +168,11 @@ impl Destination {
             tags: tags.map_or(self.tags, Json),
             created_at: if resumes || subscribes { now } else { self.created_at },
             updated_at: now,
-            health_check: match health_check {
-                Some(check) => check.map(|check| vault.seal(&check)).transpose()?,
-                None => self.health_check,
-            },
+            health_check: check.map(|check| vault.seal(&check)).transpose()?,
             creator,
             secrets_creator: unmasker.supplier(),
             ..self
         })
-    }
-
-    /// The health check after a change, with its secrets, and whether it sends other requests than before.
-    fn changed_health_check(
-        &self,
-        change: Option<Option<HealthCheck>>,
-        unmasker: &mut Unmasker,
-        vault: &Vault,
-    ) -> Result<(Option<HealthCheck>, bool)> {
-        let stored = self.open_health_check(vault)?;
-        let Some(mut check) = change.unwrap_or_else(|| stored.clone().map(masked_check)) else {
-            return Ok((None, false));
-        };
-        let old_url = stored.as_ref().map(|stored| stored.endpoint.as_str());
-        check.endpoint = unmasker.url("health_check.endpoint", &check.endpoint, old_url, Protocol::Rest)?;
-        let is_changed = stored.as_ref() != Some(&check);
-        Ok((Some(check), is_changed))
     }
 
     fn open_health_check(&self, vault: &Vault) -> Result<Option<HealthCheck>> {
@@ -285,19 +269,14 @@ impl Destination {
             transform_config: TransformConfig {
                 field_mapping: self.field_mapping.0.clone(),
             },
-            health_check: self.open_health_check(vault)?.map(masked_check),
+            health_check: self.open_health_check(vault)?.map(health_check::masked),
             summary: self.summary(reader, vault),
         })
     }
 }
 
-fn masked_check(mut check: HealthCheck) -> HealthCheck {
-    check.endpoint = masked_url::mask(&check.endpoint, Protocol::Rest);
-    check
-}
-
-/// Validates the fields other than the configuration.
-fn check_change(change: &DestinationChange, creator: Creator, endpoints: &dyn EndpointCheck) -> Result<()> {
+/// Validates the fields other than the configuration and the health check.
+fn check_change(change: &DestinationChange) -> Result<()> {
     if let Some(name) = &change.name {
         check_name("name", name)?;
     }
@@ -311,25 +290,7 @@ fn check_change(change: &DestinationChange, creator: Creator, endpoints: &dyn En
         let paths = field_mapping.keys().chain(field_mapping.values());
         check_texts("transform_config.field_mapping", &paths.cloned().collect::<Vec<_>>())?;
     }
-    if let Some(Some(check)) = &change.health_check {
-        let checked = check_health_check(check, creator, endpoints);
-        checked.map_err(|error| error.map_field(|field| format!("health_check.{field}")))?;
-    }
     check_texts("tags", change.tags.as_deref().unwrap_or_default())
-}
-
-fn check_health_check(check: &HealthCheck, creator: Creator, endpoints: &dyn EndpointCheck) -> Result<()> {
-    endpoints.check_endpoint(&Configuration::new(Protocol::Rest, &check.endpoint), creator)?;
-    for (field, value, allowed) in [
-        ("interval_seconds", check.interval_seconds, INTERVAL_SEC),
-        ("timeout_seconds", check.timeout_seconds, TIMEOUT_SEC),
-    ] {
-        if !allowed.contains(&value) {
-            let issue = format!("{value}; expected {} to {}", allowed.start(), allowed.end());
-            return Err(Error::invalid(field, issue));
-        }
-    }
-    Ok(())
 }
 
 /// The columns of a destination that routing reads, for every event.

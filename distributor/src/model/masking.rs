@@ -263,7 +263,9 @@ impl Unmasker {
         }
         let stored = stored.ok_or(NOTHING_STORED)?;
         if !may_follow {
-            return Err("missing; a new endpoint needs it again");
+            return Err(
+                "a new endpoint needs it again, because the stored value does not follow there; send it, or remove it",
+            );
         }
         self.has_kept_secret = true;
         value.clone_from(stored);

@@ -1,6 +1,6 @@
 //! The distributor's rules, without I/O.
 //!
-//! - `destination`, `configuration`: who receives, and how; `vault`: how their secrets are stored
+//! - `destination`, `configuration`, `health_check`: who receives, and how; `vault`: how their secrets are stored
 //! - `masking`, `masked_url`: how responses hide those; `keyring`: what signs; `change`: partial changes of rules and subscriptions
 //! - `submission`: what programs may send; `distribution`: what is sent, and its status; `webhook`: the message
 //! - `event`, `order`, `order_step`, `alert`, `delivery_health`: what happens;
@@ -27,6 +27,7 @@ pub(crate) mod event;
 pub(crate) mod event_types;
 pub(crate) mod filter;
 pub(crate) mod generation;
+pub(crate) mod health_check;
 pub(crate) mod keyring;
 pub(crate) mod lists;
 pub(crate) mod local_time;

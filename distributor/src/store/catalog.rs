@@ -193,8 +193,8 @@ fn find_subscriptions(
     let shown = |row: &Row| {
         let ShownSubscription { body, creator } = row.parse()?;
         let mut spec = vault.open(&body)?;
-        for (channel, address) in &mut spec.delivery_preferences.notification_settings {
-            *address = masked_address(*channel, address);
+        for address in spec.delivery_preferences.notification_settings.values_mut() {
+            *address = masked_address(address);
         }
         spec.creator = Some(creator);
         let defect = Filter::new(&spec.filters).defect();

@@ -123,6 +123,27 @@ async fn what_is_read_has_no_secrets_and_can_be_sent_back() {
             .all(|check| check.target == "/hook?key=hush3")
     );
 
+    let expected =
+        json!({ "endpoint": format!("{}/v2?key={MASK}", probe.url()), "interval_seconds": 600, "timeout_seconds": 10 });
+    patch(
+        &distributor,
+        &path,
+        json!({ "health_check": { "interval_seconds": 600 } }),
+    )
+    .await;
+    let corrected = patch(
+        &distributor,
+        &path,
+        json!({ "health_check": { "endpoint": expected["endpoint"] } }),
+    )
+    .await;
+    assert_eq!(corrected["health_check"], expected);
+    let without_url = json!({ "health_check": { "interval_seconds": 600 } });
+    for (method, path) in [(Method::PUT, &path), (Method::PATCH, &paths[1])] {
+        let field = rejected_field(&distributor, method, path, without_url.clone()).await;
+        assert_eq!(field, "health_check.endpoint");
+    }
+
     let as_rest = json!({ "protocol": "REST" });
     let field = rejected_field(&distributor, Method::PATCH, &paths[1], as_rest).await;
     assert_eq!(field, "configuration.endpoint", "REST would show Slack's path");
@@ -379,7 +400,7 @@ async fn a_subscription_is_changed_without_its_addresses() {
         Receiver::start().await,
         Receiver::start().await,
     );
-    let subscription = subscription_to(&format!("{}?token=hush", shop.url()));
+    let subscription = subscription_to(&format!("{}/hush?token=hush", shop.url()));
     succeed(&distributor, Method::POST, "/reporting/subscribe", subscription).await;
     let read = distributor.get(DAILY).await;
     assert!(!read.to_string().contains("hush"), "{read}");

@@ -81,6 +81,16 @@ fn with_secret(generator: &mut SchemaGenerator) -> Schema {
     destination.try_into().expect("it is still an object")
 }
 
+// Describes the body of `PATCH`, whose `health_check` may have single fields.
+#[derive(Debug, JsonSchema)]
+pub struct DestinationPatch(#[schemars(schema_with = "with_partial_check")] pub DestinationChange);
+
+fn with_partial_check(generator: &mut SchemaGenerator) -> Schema {
+    let mut destination = Value::from(DestinationChange::json_schema(generator));
+    destination["properties"]["health_check"] = generator.subschema_for::<Option<HealthCheckChange>>().into();
+    destination.try_into().expect("it is still an object")
+}
+
 /// Marks the fields that a registration needs. They are optional in the type, so that the server can name a missing one.
 fn require_basics(schema: &mut Schema) {
     fn require(object: &mut Value, fields: &[&str]) {
@@ -114,7 +124,8 @@ pub struct DestinationChange {
     pub transform_config: Option<TransformConfig>,
     /// `null` ends the checks.
     #[serde(default, deserialize_with = "keep_null", skip_serializing_if = "Option::is_none")]
-    pub health_check: Option<Option<HealthCheck>>,
+    #[schemars(with = "Option<HealthCheck>")]
+    pub health_check: Option<Option<HealthCheckChange>>,
     #[schemars(with = "Option<Lines>")]
     pub tags: Option<Vec<String>>,
     /// A destination starts as `active`.
@@ -127,7 +138,7 @@ pub struct DestinationChange {
 }
 
 /// Tells `null` from a missing field.
-fn keep_null<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Option<HealthCheck>>, D::Error> {
+fn keep_null<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Option<HealthCheckChange>>, D::Error> {
     object_or_null(field).map(Some)
 }
 
@@ -186,6 +197,35 @@ pub struct HealthCheck {
     #[serde(default = "default_timeout_sec")]
     #[schemars(range(min = *TIMEOUT_SEC.start(), max = *TIMEOUT_SEC.end()))]
     pub timeout_seconds: u32,
+}
+
+impl HealthCheck {
+    /// The defaults for this URL.
+    pub fn new(endpoint: String) -> Self {
+        Self {
+            endpoint,
+            interval_seconds: default_interval_sec(),
+            timeout_seconds: default_timeout_sec(),
+        }
+    }
+}
+
+/// The fields of a health check to change. A new check needs `endpoint`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct HealthCheckChange {
+    #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Url")]
+    pub endpoint: Option<String>,
+    #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32", range(min = *INTERVAL_SEC.start(), max = *INTERVAL_SEC.end()))]
+    pub interval_seconds: Option<u32>,
+    #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32", range(min = *TIMEOUT_SEC.start(), max = *TIMEOUT_SEC.end()))]
+    pub timeout_seconds: Option<u32>,
+}
+
+fn not_null<'a, D: Deserializer<'a>, T: Deserialize<'a>>(field: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(field).map(Some)
 }
 
 fn default_interval_sec() -> u32 {
