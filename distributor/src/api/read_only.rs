@@ -1,5 +1,6 @@
 //! Lets a client send back what it has read: the fields that only responses have are skipped without a warning.
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use api_common::field_names;
@@ -9,7 +10,7 @@ use distributor_api::destination::{DestinationChange, DestinationSummary};
 use distributor_api::event_type::DataTypeChange;
 use distributor_api::rule::Rule;
 use distributor_api::tenant::TenantChange;
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{DeserializeOwned, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -53,9 +54,23 @@ fn fields_of<T: DeserializeOwned>() -> Names {
 }
 
 /// A `T` that may also have the fields of responses.
-#[derive(Debug, JsonSchema)]
-#[schemars(transparent)]
+#[derive(Debug)]
 pub(super) struct WithReadOnly<T>(pub(super) T);
+
+/// The document shows `T`.
+impl<T: JsonSchema> JsonSchema for WithReadOnly<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        format!("{}WithReadOnly", T::schema_name()).into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        generator.subschema_for::<T>()
+    }
+}
 
 impl<'de, T: Editable> Deserialize<'de> for WithReadOnly<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
