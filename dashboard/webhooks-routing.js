@@ -44,7 +44,7 @@ export const RULES = {
 };
 
 const REPORT_TYPES = ["PERFORMANCE", "RISK", "SCHEDULED", "ALERT", "COMPLIANCE", "GENERATED"].map((name) => `${name}_REPORT`);
-const ADDRESSED_CHANNELS = ["EMAIL", "API_WEBHOOK", "SLACK_INTEGRATION", "MOBILE_PUSH", "SFTP"];
+const ADDRESSED_CHANNELS = ["EMAIL", "API_WEBHOOK", "SLACK_INTEGRATION", "MOBILE_PUSH", "SFTP", "S3"];
 
 export const SUBSCRIPTIONS = {
   name: "subscriptions",

@@ -2,9 +2,10 @@
 
 use distributor_api::audit::{AuditAction, AuditDetails};
 use distributor_api::report_file::ReportFile;
-use distributor_api::subscription::ReportType;
+use distributor_api::subscription::{Channel, ReportType};
 use error::{Error, Result};
 
+use super::completion::refresh;
 use super::context::Context;
 use super::routing::{Router, route_to_subscription};
 use super::submit::Submitted;
@@ -66,6 +67,10 @@ pub(crate) fn submit(
     let id = distributions::insert(cx.tx, cx.vault, distribution, &routing.receivers, cx.now)?;
     report_files::insert(cx.tx, cx.vault, &id, file)?;
     let destinations = routing.receivers.len();
+    let is_streamed = subscription.is_some_and(|to| to.spec.has_channel(Channel::DashboardNotification));
+    if destinations == 0 && is_streamed {
+        refresh(cx, &id)?;
+    }
     let details = AuditDetails::Submission {
         data_type: kind.to_owned(),
         destinations,

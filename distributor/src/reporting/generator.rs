@@ -7,8 +7,8 @@ use std::time::Duration;
 use api_common::TenantId;
 use clock::Timestamp;
 use db::{Database, DbError};
-use distributor_api::Creator;
 use distributor_api::subscription::ReportType;
+use distributor_api::{Creator, LIMIT_MAX};
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, DUE_PREFIX, REMOVED_DELIVERIES};
 use error::{Cause, Error, Result};
 use kv_api::RawValue;
@@ -119,7 +119,12 @@ impl Generator {
                 content_type: CSV_TYPE.to_owned(),
                 bytes,
             });
-            let (from, to, warnings) = (period.start, period.end, tally.diagnostics().warnings().to_vec());
+            let (from, to, mut warnings) = (period.start, period.end, tally.diagnostics().warnings().to_vec());
+            if matches!(&content, Content::Compliance(audit) if i64::try_from(audit.entries.len()) == Ok(LIMIT_MAX)) {
+                warnings.push(format!(
+                    "only the newest {LIMIT_MAX} entries are listed; choose a shorter period"
+                ));
+            }
             reports.push(Report {
                 kind,
                 content,

@@ -139,11 +139,11 @@ fn risks(report: &Risks) -> Vec<Section> {
 fn steps(report: &Steps, zone: &TimeZone) -> Section {
     let row = |step: &Step| {
         let name = order_name(&step.id, step.reference.as_deref(), step.tenant.as_deref());
-        let event = words(step.kind.trim_start_matches("delivery_"));
-        vec![name, Cell::new(event), time(step.timestamp, zone)]
+        let event = Cell::new(words(step.kind.trim_start_matches("delivery_")));
+        vec![name, event.with_detail(time(step.timestamp, zone))]
     };
     let rows = report.events.iter().map(row).collect();
-    Section::table("Order events", &["Order", "Event", "Time"], rows).showing(report.events.len(), report.count)
+    Section::table("Order events", &["Order", "Event"], rows).showing(report.events.len(), report.count)
 }
 
 fn audit(report: &Audit, zone: &TimeZone) -> Section {
@@ -153,15 +153,15 @@ fn audit(report: &Audit, zone: &TimeZone) -> Section {
             Some(text) => format!("{name}: {text}"),
             None => format!("{name}: {value}"),
         });
-        let resource = format!("{} {}", words(&entry.resource_type), entry.resource_id);
+        let resource = format!("{} {}", entry.resource_type.replace('_', " "), entry.resource_id);
+        let tenant = tenant.iter().map(|tenant| format!("tenant: {tenant}"));
         vec![
-            Cell::new(resource).with_detail(details.collect::<Vec<_>>().join(", ")),
-            Cell::new(words(&entry.action)).with_detail(tenant.clone().unwrap_or_default()),
-            time(entry.at, zone),
+            Cell::new(words(&entry.action)).with_detail(time(entry.at, zone)),
+            Cell::new(resource).with_detail(tenant.chain(details).collect::<Vec<_>>().join(", ")),
         ]
     };
     let rows = report.entries.iter().map(row).collect();
-    Section::table("Audit log", &["Resource", "Action", "Time"], rows)
+    Section::table("Audit log", &["Action", "Resource"], rows)
 }
 
 /// People know an order by its reference.
@@ -170,9 +170,8 @@ fn order_name(id: &str, reference: Option<&str>, tenant: Option<&str>) -> Cell {
     Cell::new(reference.unwrap_or(id)).with_detail(details.join(", "))
 }
 
-fn time(at: Timestamp, zone: &TimeZone) -> Cell {
-    let at = local(at, zone);
-    Cell::new(at.strftime("%H:%M:%S").to_string()).with_detail(at.date().to_string())
+fn time(at: Timestamp, zone: &TimeZone) -> String {
+    local(at, zone).strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 
 /// `picked_up` becomes `Picked up`.
