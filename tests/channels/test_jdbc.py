@@ -136,7 +136,9 @@ def test_messages_wait_for_a_login_and_a_valid_certificate(distributor: Distribu
     assert distributor.ended(sent)["status"] == "completed"
 
     distributor.register("misnamed", "JDBC", warehouse.url(table, "&sslmode=require", "localhost"), password=PASSWORD)
-    assert "certificate not valid for name" in distributor.first_error(distributor.submit("misnamed", 1))
+    error = distributor.first_error(distributor.submit("misnamed", 1))
+    assert "certificate not valid for name" in error
+    assert "CA_FILE" in error
 
 
 def test_the_table_can_be_changed_without_the_password(distributor: Distributor, warehouse: Warehouse) -> None:

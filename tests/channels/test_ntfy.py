@@ -24,6 +24,8 @@ def ntfy(conda_programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iter
     settings = {
         "NTFY_LISTEN_HTTP": f"127.0.0.1:{port}",
         "NTFY_VISITOR_REQUEST_LIMIT_EXEMPT_HOSTS": "127.0.0.1",
+        # With its cache in memory, reading during a write can fail.
+        "NTFY_CACHE_FILE": "cache.db",
         "NTFY_AUTH_FILE": "users.db",
         "NTFY_AUTH_USERS": f"ops:{NO_PASSWORD}:admin",
         "NTFY_AUTH_TOKENS": f"ops:{TOKEN}",

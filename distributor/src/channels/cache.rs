@@ -15,7 +15,8 @@ use super::failure::Failure;
 use super::message::Message;
 
 /// How long a connection is kept. That closes those of deleted destinations, and picks up changed addresses and partitions.
-const LIFETIME: Duration = Duration::from_mins(5);
+/// It is short because NAT gateways drop idle connections after a few minutes, without telling either side.
+const LIFETIME: Duration = Duration::from_mins(3);
 
 /// Identifies a connection. Messages share one only if address, login and address policy are the same.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

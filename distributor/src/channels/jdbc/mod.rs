@@ -4,6 +4,7 @@ mod endpoint;
 
 use std::error::Error as _;
 use std::future::poll_fn;
+use std::io;
 
 use http::StatusCode;
 use outbound::{Outbound, Reply, SendError};
@@ -156,7 +157,18 @@ fn classify(error: &Error, table: &ReceiverTable) -> Failure {
 fn describe(error: &Error) -> String {
     match (error.as_db_error(), error.source()) {
         (Some(error), _) => format!("PostgreSQL: {} ({})", error.message(), error.code().code()),
+        (None, Some(cause)) if is_about_certificate(cause) => {
+            format!("PostgreSQL: {cause}; CA_FILE adds a private CA, and sslmode=disable turns TLS off")
+        }
         (None, Some(cause)) => format!("PostgreSQL: {error}: {cause}"),
         (None, None) => format!("PostgreSQL: {error}"),
     }
+}
+
+fn is_about_certificate(cause: &(dyn std::error::Error + 'static)) -> bool {
+    let inner = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+    matches!(
+        inner.and_then(|inner| inner.downcast_ref()),
+        Some(rustls::Error::InvalidCertificate(_))
+    )
 }
