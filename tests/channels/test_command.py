@@ -4,7 +4,9 @@ import base64
 import dataclasses
 import http.server
 import json
+import os
 import re
+import signal
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -13,8 +15,9 @@ from typing import Any
 
 import pytest
 from credentials import signature
-from distributor import Distributor, Start
 from processes import TIMEOUT_SEC, wait_for
+
+from distributor import Distributor, Start
 
 # Would set the window's title, clear the screen, and begin a line of its own.
 HOSTILE = "\x1b]0;title\x07\x9b2J\nforged"
@@ -157,6 +160,24 @@ def test_secrets_come_from_files_and_survive_changes(webhooks: Webhooks, shop: S
         (["message", "a/b"], 1, "a/b"),
     ]:
         assert expected in webhooks.text(*words, code=code)
+
+
+def test_ctrl_c_ends_the_wait_for_input(programs: Path, tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "input")
+    command = [
+        str(programs / "dronedispatch"),
+        "webhooks",
+        "add",
+        "shop",
+        "--url",
+        "http://127.0.0.1:0",
+        "--file",
+        "input",
+    ]
+    # Opening the pipe returns once the command has opened it too.
+    with subprocess.Popen(command, cwd=tmp_path, env={}) as process, (tmp_path / "input").open("w"):
+        process.send_signal(signal.SIGINT)
+        assert process.wait(TIMEOUT_SEC) == 130
 
 
 def test_rules_subscriptions_and_tenants(programs: Path, start: Start, shop: Shop) -> None:

@@ -32,6 +32,7 @@ pub(super) enum Action {
     /// Show a destination, with its secrets masked
     Show {
         /// Its name or id
+        #[arg(value_name = "NAME")]
         destination: String,
         /// Its tenant, if that is not the key's (for staff of the tenant `default`)
         #[arg(long, value_name = "NAME")]
@@ -42,7 +43,7 @@ pub(super) enum Action {
         /// Letters, digits, _ and -
         name: String,
         /// The same as --endpoint
-        #[arg(conflicts_with = "endpoint", value_name = "ENDPOINT")]
+        #[arg(conflicts_with = "endpoint", value_name = "URL")]
         address: Option<String>,
         #[command(flatten)]
         settings: Settings,
@@ -52,6 +53,7 @@ pub(super) enum Action {
     /// Change some settings of a destination; the others and its secrets stay
     Change {
         /// Its name or id
+        #[arg(value_name = "NAME")]
         destination: String,
         /// Rename it
         #[arg(long, value_name = "NAME")]
@@ -62,11 +64,13 @@ pub(super) enum Action {
     /// Delete a destination; messages that wait for it fail
     Delete {
         /// Its name or id
+        #[arg(value_name = "NAME")]
         destination: String,
     },
     /// Replace a destination's signing secret, and print the new one
     RotateSecret {
         /// Its name or id
+        #[arg(value_name = "NAME")]
         destination: String,
         /// How long the old secret still signs; 0 ends it now
         #[arg(long, default_value = "24h", value_parser = overlap_sec, value_name = "TIME")]
@@ -111,8 +115,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    fn body(&self) -> anyhow::Result<Body> {
-        let mut body = self.fields.body()?;
+    async fn body(&self) -> anyhow::Result<Body> {
+        let mut body = self.fields.body().await?;
         body.set_text("configuration.endpoint", self.endpoint.as_deref());
         body.set_text("protocol", self.protocol.map(Protocol::name));
         body.set_text("status", self.status.as_deref());
@@ -147,9 +151,9 @@ pub(super) struct SigningSecret {
 }
 
 impl SigningSecret {
-    fn read(&self) -> anyhow::Result<Option<String>> {
+    async fn read(&self) -> anyhow::Result<Option<String>> {
         match &self.signing_secret_file {
-            Some(file) => fields::read("--signing-secret-file", file).map(Some),
+            Some(file) => fields::read("--signing-secret-file", file).await.map(Some),
             None => Ok(self.signing_secret.clone().map(|secret| secret.0)),
         }
     }
@@ -170,10 +174,10 @@ impl Action {
                 settings,
                 secret,
             } => {
-                let mut body = settings.body()?;
+                let mut body = settings.body().await?;
                 body.set_text("name", Some(name));
                 body.set_text("configuration.endpoint", address.as_deref());
-                body.set_text("secret", secret.read()?.as_deref());
+                body.set_text("secret", secret.read().await?.as_deref());
                 add(api, output, body).await
             }
             Self::Change {
@@ -181,7 +185,7 @@ impl Action {
                 name,
                 settings,
             } => {
-                let mut body = settings.body()?;
+                let mut body = settings.body().await?;
                 body.set_text("name", name.as_deref());
                 let (change, path) = (body.into_change(), path_of(api, destination).await?);
                 show(output, &api.send(Method::PATCH, &path, Some(&change)).await?)
@@ -203,7 +207,7 @@ impl Action {
                 secret,
             } => {
                 let rotation = Json::from_serialize(&Rotation {
-                    secret: secret.read()?,
+                    secret: secret.read().await?,
                     old_secret_valid_sec: Some(*overlap),
                 })?;
                 let path = format!("{}/rotate-secret", path_of(api, destination).await?);

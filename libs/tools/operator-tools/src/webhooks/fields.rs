@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use expr::Json;
 use service::settings::exit_with;
 
-/// Largest file. The distributor accepts no larger request.
+/// Largest file; about the largest request that the distributor accepts.
 const FILE_MAX_BYTES: usize = 1024 * 1024;
 /// The file name that stands for standard input.
 const STANDARD_INPUT: &str = "-";
@@ -30,10 +30,11 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    pub(super) fn body(&self) -> anyhow::Result<Body> {
+    pub(super) async fn body(&self) -> anyhow::Result<Body> {
         let mut body = Body(BTreeMap::new());
         if let Some(file) = &self.file {
-            let json: Json = read("--file", file)?
+            let json: Json = read("--file", file)
+                .await?
                 .parse()
                 .with_context(|| format!("--file {file:?}"))?;
             let fields = json.as_object().cloned();
@@ -46,7 +47,7 @@ impl Fields {
             );
         }
         for (path, file) in &self.set_file {
-            body.set(path.split('.'), read("--set-file", file.as_ref())?.into());
+            body.set(path.split('.'), read("--set-file", file.as_ref()).await?.into());
         }
         Ok(body)
     }
@@ -96,12 +97,17 @@ impl Body {
 }
 
 /// The text in a file or on standard input, without the line break at its end.
-pub(super) fn read(flag: &str, file: &Path) -> anyhow::Result<String> {
-    let bytes = if file == Path::new(STANDARD_INPUT) {
-        text::read_all(io::stdin(), FILE_MAX_BYTES)
-    } else {
-        File::open(file).and_then(|file| text::read_all(file, FILE_MAX_BYTES))
-    };
+pub(super) async fn read(flag: &str, file: &Path) -> anyhow::Result<String> {
+    let path = file.to_owned();
+    // On a thread of its own, so that Ctrl-C ends the wait for input.
+    let reading = tokio::task::spawn_blocking(move || {
+        if path == Path::new(STANDARD_INPUT) {
+            text::read_all(io::stdin(), FILE_MAX_BYTES)
+        } else {
+            text::read_all(File::open(path)?, FILE_MAX_BYTES)
+        }
+    });
+    let bytes = reading.await?;
     let unreadable = || format!("{flag}: cannot read {file:?}");
     let text = String::from_utf8(bytes.with_context(unreadable)?).with_context(unreadable)?;
     let text = text.trim_end_matches(['\r', '\n']);
@@ -122,8 +128,8 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn flags_override_the_file_and_numbers_keep_their_digits() {
+    #[tokio::test]
+    async fn flags_override_the_file_and_numbers_keep_their_digits() {
         let folder = tempfile::tempdir().unwrap();
         let (file, secret) = (folder.path().join("file"), folder.path().join("secret"));
         std::fs::write(&file, "\u{feff}{\"a\":{\"kept\":1,\"b\":2},\"c\":null}").unwrap();
@@ -135,7 +141,7 @@ mod tests {
             file: Some(file),
         };
         assert_eq!(
-            fields.body().unwrap().into_json().to_string(),
+            fields.body().await.unwrap().into_json().to_string(),
             r#"{"a":{"b":"x == 1","kept":1},"c":{"d":123456789012345678901234567890},"e":"5","f":"","g":"1234"}"#
         );
         assert!(["a", "=1", "a..b=1"].iter().all(|text| assignment(text).is_err()));

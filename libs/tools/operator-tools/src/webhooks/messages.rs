@@ -42,6 +42,7 @@ pub(super) enum Action {
     /// Send a test message to a destination, and show the result of its first attempt
     Test {
         /// Its name or id
+        #[arg(value_name = "NAME")]
         destination: String,
         /// How long to wait for that attempt, seconds; 0 only sends the message
         #[arg(long, default_value = "70", value_name = "SEC")]
@@ -50,6 +51,7 @@ pub(super) enum Action {
     /// Retry the messages of a destination that have failed
     Replay {
         /// Its name or id
+        #[arg(value_name = "NAME")]
         destination: String,
         /// Those that failed since: a day, an RFC 3339 time, or a time ago such as 2h or 7d
         #[arg(long, default_value = "24h", value_parser = time, value_name = "TIME")]
@@ -77,6 +79,7 @@ pub(super) enum Action {
 #[derive(Debug, clap::Args)]
 pub(super) struct Filter {
     /// Only those to the destination with this name or id
+    #[arg(value_name = "NAME")]
     destination: Option<String>,
 
     /// Only those with this status; waiting stands for all that have not ended

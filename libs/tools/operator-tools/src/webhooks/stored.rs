@@ -120,7 +120,7 @@ impl Args {
             }
             Action::Add { name, fields } => kind.add(api, name, fields).await?,
             Action::Change { name, fields } => {
-                let change = fields.body()?.into_change();
+                let change = fields.body().await?.into_change();
                 api.send(Method::PATCH, &kind.path_of(name), Some(&change)).await?
             }
             Action::Delete { name } => {
@@ -145,7 +145,7 @@ impl Kind {
     }
 
     async fn add(&self, api: &Api, name: &str, fields: &Fields) -> anyhow::Result<Json> {
-        let mut body = fields.body()?;
+        let mut body = fields.body().await?;
         body.set_text(self.name_field, Some(name));
         // Subscribing again would replace a subscription.
         match api.get(&self.path_of(name)).await {
