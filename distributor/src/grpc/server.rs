@@ -70,7 +70,7 @@ async fn serve_connection(socket: TcpStream, peer: SocketAddr, router: Router, l
     // Small messages must not wait for the client's delayed ACK.
     let _ = socket.set_nodelay(true);
     let accepted = tokio::select! {
-        accepted = limits.tls.accept(socket) => accepted,
+        accepted = limits.tls.accept_http2(socket) => accepted,
         () = stop.stopped() => return,
     };
     let (stream, certificate) = match accepted {

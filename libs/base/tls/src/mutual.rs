@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -144,11 +144,32 @@ impl Tls {
     /// # Errors
     /// The handshake fails or takes too long.
     pub async fn accept(&self, socket: TcpStream) -> io::Result<(Stream, Option<ClientCertificate>)> {
+        self.accept_with(socket, Arc::clone).await
+    }
+
+    /// Like [`Self::accept`], for a server that speaks only HTTP/2. gRPC clients require that the handshake says so.
+    ///
+    /// # Errors
+    /// The handshake fails or takes too long.
+    pub async fn accept_http2(&self, socket: TcpStream) -> io::Result<(Stream, Option<ClientCertificate>)> {
+        let with_http2 = |config: &Arc<ServerConfig>| {
+            let mut config = ServerConfig::clone(config);
+            config.alpn_protocols = vec![b"h2".to_vec()];
+            Arc::new(config)
+        };
+        self.accept_with(socket, with_http2).await
+    }
+
+    async fn accept_with(
+        &self,
+        socket: TcpStream,
+        adapt: fn(&Arc<ServerConfig>) -> Arc<ServerConfig>,
+    ) -> io::Result<(Stream, Option<ClientCertificate>)> {
         let Some(member) = &self.member else {
             return Ok((Stream::Plain(socket), None));
         };
         let verified_by = member.current();
-        let stream = handshake(TlsAcceptor::from(Arc::clone(&verified_by.server)).accept(socket)).await?;
+        let stream = handshake(TlsAcceptor::from(adapt(&verified_by.server)).accept(socket)).await?;
         let chain = stream.peer_certificates().split_first();
         let (own, intermediates) = chain.ok_or_else(|| io::Error::other("the client has no certificate"))?;
         let certificate = ClientCertificate {
