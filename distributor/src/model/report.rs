@@ -239,6 +239,10 @@ impl<'a> ReportData<'a> {
 pub(crate) struct ReportMetadata<'a> {
     pub(crate) source_service: &'static str,
     pub(crate) subscription_id: &'a str,
+    /// From 1 for `critical` to 4 for `low`.
+    pub(crate) delivery_priority: u8,
+    /// How long the report is kept.
+    pub(crate) retention_days: u32,
 }
 
 /// The period in the payload of a report.

@@ -3,7 +3,8 @@
 use distributor_api::destination::Protocol;
 use distributor_api::distribution::DistributionStatus;
 use distributor_api::submission::RETRIES_DEFAULT;
-use distributor_api::{BatchId, Creator, DistributionId};
+use distributor_api::tenant::Tenant;
+use distributor_api::{BatchId, Creator, DistributionId, Priority};
 use error::Result;
 
 use super::callbacks::{BATCH_COMPLETED, DISTRIBUTION_COMPLETED};
@@ -17,7 +18,7 @@ use crate::model::report_file::ANY_SUBSCRIPTION;
 use crate::model::stored::{new_id, payload_json};
 use crate::model::vault::SealedText;
 use crate::store::distributions::{self, Watchers};
-use crate::store::{batches, callback_secrets, deliveries, listings, subscriptions};
+use crate::store::{batches, callback_secrets, deliveries, listings, subscriptions, tenants};
 
 /// Recomputes a distribution's status. Call it after every change to its deliveries.
 pub(crate) fn refresh(cx: &mut Context<'_>, id: &DistributionId) -> Result<()> {
@@ -122,6 +123,13 @@ fn announce_report(
         metadata: ReportMetadata {
             source_service: SOURCE_SERVICE,
             subscription_id,
+            delivery_priority: match watchers.priority {
+                Priority::Critical => 1,
+                Priority::High => 2,
+                Priority::Normal => 3,
+                Priority::Low => 4,
+            },
+            retention_days: Tenant::from(tenants::get(cx.tx, &watchers.owner)?).retention_days,
         },
     })?;
     let event = Event::new(REPORT_DISTRIBUTED, cx.now, &payload, watchers.creator, &watchers.chain);

@@ -5,7 +5,7 @@ use api_common::chain::Chain;
 use clock::Timestamp;
 use db::{Transaction, columns, params, select, sql};
 use distributor_api::distribution::DistributionStatus;
-use distributor_api::{BatchId, Creator, DistributionId};
+use distributor_api::{BatchId, Creator, DistributionId, Priority};
 use error::Error;
 use serde::Deserialize;
 
@@ -87,6 +87,7 @@ pub(crate) struct Watchers {
     pub(crate) is_notified: bool,
     pub(crate) owner: TenantId,
     pub(crate) tenant_id: String,
+    pub(crate) priority: Priority,
     pub(crate) callback_url: Option<SealedText>,
     pub(crate) subscription_id: Option<String>,
     pub(crate) batch_id: Option<BatchId>,

@@ -62,6 +62,11 @@ async fn a_file_arrives_byte_for_byte() {
         assert!(distributor.download(id).await == (200, bytes));
     }
     let announced = log.wait_for(1).await.remove(0).body;
+    let metadata = &announced["data"]["metadata"];
+    assert!(
+        metadata["delivery_priority"] == 3 && metadata["retention_days"] == 90,
+        "{metadata}"
+    );
     assert_eq!(
         announced["data"]["report_data"]["file_size_bytes"], 1_100_000,
         "{announced}"
