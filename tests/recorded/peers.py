@@ -77,7 +77,9 @@ class MailHandler(socketserver.StreamRequestHandler):
                 envelope.append(line.decode().strip())
             elif line.startswith(b"DATA"):
                 self.wfile.write(b"354 go on\r\n")
-                self.server.mails.append((" ".join(envelope), b"".join(iter(self.rfile.readline, b".\r\n"))))
+                # Clients double a dot that begins a line.
+                lines = (sent.removeprefix(b".") for sent in iter(self.rfile.readline, b".\r\n"))
+                self.server.mails.append((" ".join(envelope), b"".join(lines)))
             self.wfile.write(b"550 no such user\r\n" if line.startswith(b"RCPT TO:<nobody@") else b"250 ok\r\n")
 
 
