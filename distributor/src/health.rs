@@ -11,6 +11,7 @@ use jobs::{Job, Outcome, SettleError, Settled};
 use outbound::{Request, SHORT_REPLY_BYTES};
 
 use crate::channels::Channels;
+use crate::model::masked_url::is_same_server;
 use crate::operations::{Context, Storage};
 use crate::store::destinations;
 
@@ -30,16 +31,28 @@ pub(crate) async fn check(storage: &Storage, channels: &Channels, id: &Destinati
     let (now, destination) = (storage.clock.timestamp(), id.clone());
     let found = storage.read(move |cx| {
         let found = destinations::find(cx.tx, &destination)?;
-        let check = found.and_then(|found| Some((found.health_check?, found.creator)));
+        let check = found.and_then(|found| Some((found.health_check?, found.configuration, found.creator)));
         check
-            .map(|(check, creator)| Ok((cx.vault.open(&check)?, creator)))
+            .map(|(check, configuration, creator)| {
+                Ok((cx.vault.open(&check)?, cx.vault.open(&configuration)?, creator))
+            })
             .transpose()
     });
     let found = found.await.map_err(|error| {
         tracing::warn!(destination = id.as_str(), %error, "a health check waits: its destination cannot be read");
         Outcome::Later((now + DATABASE_PAUSE).as_millis())
     })?;
-    let (check, creator) = found.ok_or(Outcome::Done)?;
+    let (check, configuration, creator) = found.ok_or(Outcome::Done)?;
+    // The certificate is a credential, so only the destination's own servers see it.
+    let is_own_server = configuration
+        .distinct_endpoints()
+        .iter()
+        .any(|(_, url)| is_same_server(url, &check.endpoint));
+    let certified = channels
+        .certified_http(&configuration, creator)
+        .ok()
+        .flatten()
+        .filter(|_| is_own_server);
     let request = Request {
         method: Method::GET,
         url: &check.endpoint,
@@ -48,7 +61,11 @@ pub(crate) async fn check(storage: &Storage, channels: &Channels, id: &Destinati
         timeout: Duration::from_secs(check.timeout_seconds.into()),
         reply_max_bytes: SHORT_REPLY_BYTES,
     };
-    let reply = channels.http_for(creator).send(request).await;
+    let reply = certified
+        .as_ref()
+        .unwrap_or(channels.http_for(creator))
+        .send(request)
+        .await;
     Ok(Checked {
         destination: id.clone(),
         is_healthy: reply.is_ok_and(|reply| reply.status.is_success()),

@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 
 use crate::alerts::AlertEvents;
 use crate::api::{self, Admission, App};
-use crate::channels::{Broker, Channels, Jdbc, Kafka, Mailer};
+use crate::channels::{Broker, CertifiedClients, Channels, Jdbc, Kafka, Mailer, Rotations};
 use crate::config::Config;
 use crate::delivery::AttemptCounters;
 use crate::follow::Follower;
@@ -163,6 +163,8 @@ fn channels(config: &Config, shutdown: &Shutdown) -> anyhow::Result<Channels> {
     Ok(Channels {
         http: client(config.staff_rules())?,
         customer_http: client(config.customer_rules())?,
+        certified: CertifiedClients::default(),
+        rotations: Rotations::default(),
         mail: config.smtp_url.as_deref().map(mailer).transpose()?,
         broker: config.amqp_url.as_deref().map(broker).transpose()?,
         kafka: Kafka::default(),

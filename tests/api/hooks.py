@@ -12,6 +12,9 @@ KEY_MAX = 255  # characters, as the document says
 REQUEST = "Request-Id"
 ATTEMPT = "Request-Attempt"
 ENDPOINT_MAX = 2048  # characters, as the document says
+ENDPOINTS_MAX = 9
+EXPRESSION_MAX = 4 * 1024  # characters
+PEM_MAX = 32 * 1024  # characters
 KV_FIELDS = set("ops ordered atomic op key request_id value old new version ttl_sec fence owner token".split())
 RECEIVER = os.environ.get("RECEIVER", "")
 ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION")  # fields with somebody whom our services call
@@ -41,6 +44,8 @@ def before_call(context, case, kwargs):
     prepare(body)
     name_receivers(body)
     replace_endpoint(body.get("configuration"))
+    if case.path.startswith("/api/v1/destinations/"):
+        replace_options(body)
     if case.method.upper() == "PATCH" and isinstance(body.get("health_check"), dict):
         body["health_check"].setdefault("endpoint", RECEIVER)  # the destination may have no check yet
     options = body.get("options")
@@ -69,6 +74,8 @@ def prepare(value: object) -> None:
     for name, item in list(fields):
         if name in ADDRESSES and isinstance(item, str) and re.match("(?i)https?:", item):
             value[name] = RECEIVER
+        elif name == "endpoints" and isinstance(item, list):
+            value[name] = [RECEIVER if re.match("(?i)\\s*https?:", str(url)) else url for url in item]
         elif name == "protocol" and item in ("EMAIL", "AMQP", "S3", "SFTP"):
             value[name] = "REST"  # the others need a server, or a login
         elif isinstance(item, float) and item.is_integer():
@@ -82,6 +89,25 @@ def replace_endpoint(receiver: object) -> None:
     endpoint = receiver.get("endpoint") if isinstance(receiver, dict) else None
     if isinstance(endpoint, str) and 0 < len(endpoint) <= ENDPOINT_MAX:
         receiver["endpoint"] = RECEIVER
+
+
+def replace_options(destination: dict[str, object]) -> None:
+    """Makes a destination's options valid where the schema can only say that they are texts."""
+    condition = destination.get("filter")
+    if isinstance(condition, str) and len(condition) <= EXPRESSION_MAX:
+        destination["filter"] = "data.weight > 5"
+    transform = destination.get("transform_config")
+    if isinstance(transform, dict) and transform.get("template") is not None:
+        transform["template"] = {"kind": "${type}"}
+    configuration = destination.get("configuration")
+    if not isinstance(configuration, dict):
+        return
+    for name in ("client_certificate", "client_key"):
+        if isinstance(configuration.get(name), str) and len(configuration[name]) <= PEM_MAX:
+            configuration[name] = None
+    endpoints = configuration.get("endpoints")
+    if isinstance(endpoints, list) and len(endpoints) <= ENDPOINTS_MAX and all(url == RECEIVER for url in endpoints):
+        configuration["endpoints"] = []  # only REST can have several, and the stored protocol is unknown here
 
 
 def name_receivers(body: dict) -> None:

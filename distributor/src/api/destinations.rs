@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use api_common::checks::period;
 use axum::extract::State;
+use distributor_api::DestinationId;
 use distributor_api::audit::AuditAction;
 use distributor_api::destination::{
     AcceptedTest, DeletedDestination, DestinationDetails, DestinationList, DestinationPatch, DestinationQuery,
@@ -11,7 +12,6 @@ use distributor_api::destination::{
 };
 use distributor_api::distribution::Replayed;
 use distributor_api::ownership::{ListQuery, TenantQuery};
-use distributor_api::{Creator, DestinationId};
 use http::Method;
 use service::auth::Right;
 use service::http::route::{delete, get, patch, post, put};
@@ -19,7 +19,7 @@ use service::http::{Created, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
 use super::read_only::EditedDestination;
-use super::{misspelt, warnings};
+use super::{misspelt, options, warnings};
 use crate::model::caller::Caller;
 use crate::model::destination::Destination;
 use crate::model::masking::Update;
@@ -78,6 +78,7 @@ async fn register(
     Json(fields): Json<NewDestination>,
 ) -> Result<Created<DestinationWithSecret>> {
     let (vault, now) = (&app.storage.vault, app.storage.clock.timestamp());
+    options::reject_misspelt(&fields.0, &warnings)?;
     if fields.0.secret.is_some() && fields.0.protocol != Some(Protocol::Rest) {
         warnings.add("secret has no effect; only the protocol REST is signed");
     }
@@ -106,13 +107,13 @@ async fn show(
     let (owner, reader) = (readable_tenant(&caller, query.tenant)?, caller.creator);
     let found = app.storage.read(move |cx| {
         let found = catalog::destination(cx.tx, reader, &owner, &id)?;
-        details_of(cx, found, reader)
+        details_of(cx, found, &caller)
     });
     Ok(Json(found.await?))
 }
 
-fn details_of(cx: &mut Context<'_>, destination: Destination, reader: Creator) -> error::Result<DestinationDetails> {
-    let mut details = destination.details(reader, cx.vault)?;
+fn details_of(cx: &mut Context<'_>, destination: Destination, caller: &Caller) -> error::Result<DestinationDetails> {
+    let mut details = destination.details(caller, cx.vault)?;
     delivery_health::complete(cx.tx, std::slice::from_mut(&mut details.summary))?;
     Ok(details)
 }
@@ -131,18 +132,23 @@ async fn change(
     } else {
         Update::Put
     };
+    options::reject_misspelt(&change, &warnings)?;
     if change.secret.is_some() {
         warnings.add("secret is ignored; POST /destinations/ID/rotate-secret changes it");
     }
     let data_types = app.tenants.data_type_names(&caller.tenant);
-    let (channels, vault, reader) = (app.channels.clone(), Arc::clone(&app.storage.vault), caller.creator);
+    let (channels, vault) = (app.channels.clone(), Arc::clone(&app.storage.vault));
     let changed = app.write_subscribers(move |cx| {
         let (old, new) = change_destination(cx, &caller, &id, change.clone(), update, &channels)?;
-        Ok((old, new.clone(), details_of(cx, new, reader)?))
+        Ok((
+            old.summary(&caller, cx.vault),
+            new.clone(),
+            details_of(cx, new, &caller)?,
+        ))
     });
     let (old, new, details) = changed.await?;
     warnings::of_destination(&new, &vault.open(&new.configuration)?, &data_types, &warnings);
-    copies.warn_if_edited([&old.summary(reader, &vault), &details.summary], &warnings);
+    copies.warn_if_edited([&old, &details.summary], &warnings);
     Ok(Json(details))
 }
 
@@ -169,7 +175,7 @@ async fn list(
     let (selection, status, protocol) = (Selection::new(&caller, common)?, query.status, query.protocol);
     let listed = app
         .storage
-        .read(move |cx| catalog::destinations(cx.tx, cx.vault, caller.creator, &selection, status, protocol));
+        .read(move |cx| catalog::destinations(cx.tx, cx.vault, &caller, &selection, status, protocol));
     Ok(Json(listed.await?))
 }
 

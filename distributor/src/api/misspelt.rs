@@ -52,6 +52,24 @@ pub(super) const FILTERS: LimitingField = LimitingField {
     synonyms: FILTER_SYNONYMS,
     otherwise: "the subscription would cover more events",
 };
+pub(super) const FILTER: LimitingField = LimitingField {
+    field: "filter",
+    synonyms: &["condition", "when"],
+    otherwise: "the destination would get more events",
+};
+pub(super) const MASKED_FIELDS: LimitingField = LimitingField {
+    field: "transform_config.masked_fields",
+    synonyms: &[
+        "mask",
+        "masked",
+        "masking",
+        "maskfield",
+        "redact",
+        "redactedfield",
+        "hiddenfield",
+    ],
+    otherwise: "the values would be sent unmasked",
+};
 pub(super) const SCHEDULE: LimitingField = LimitingField {
     field: "delivery_preferences.schedule",
     synonyms: &["cron"],

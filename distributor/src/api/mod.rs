@@ -11,6 +11,7 @@ mod event_types;
 mod health;
 mod messages;
 mod misspelt;
+mod options;
 mod patterns;
 mod privacy;
 mod read_only;

@@ -11,6 +11,7 @@ use distributor_api::subscription::{Channel, Format, ReportType, Subscription, S
 use expr::Json;
 use service::http::Warnings;
 
+use super::options;
 use super::patterns::{self, Events};
 use crate::model::configuration::Configuration;
 use crate::model::destination::Destination;
@@ -25,6 +26,7 @@ pub(super) fn of_destination(
     warnings: &Warnings,
 ) {
     of_configuration("configuration.", configuration, warnings);
+    options::warn(destination, configuration, warnings);
     of_field_mapping(&destination.field_mapping, warnings);
     let events = Events::Published(destination.creator);
     patterns::warn(
@@ -43,7 +45,16 @@ fn of_configuration(prefix: &str, configuration: &Configuration, warnings: &Warn
     const LOGIN: &[Protocol] = &[Protocol::Sftp, Protocol::Kafka, Protocol::Jdbc];
     const S3: &[Protocol] = &[Protocol::S3];
     const SFTP: &[Protocol] = &[Protocol::Sftp];
+    const TLS: &[Protocol] = &[
+        Protocol::Rest,
+        Protocol::Slack,
+        Protocol::S3,
+        Protocol::Kafka,
+        Protocol::Jdbc,
+        Protocol::MobilePush,
+    ];
     for (field, is_set, protocols) in [
+        ("client_certificate", configuration.client_certificate.is_some(), TLS),
         ("method", configuration.method != "POST", HTTP),
         ("headers", !configuration.headers.is_empty(), HEADERS),
         ("region", configuration.region.is_some(), S3),
@@ -136,7 +147,7 @@ pub(super) fn of_rule(rule: &Rule, registered: &[String], warnings: &Warnings) {
 }
 
 /// Whether a template has a placeholder of other template languages. In JSON, `{{` occurs only inside a string.
-fn has_double_braces(template: &Json) -> bool {
+pub(super) fn has_double_braces(template: &Json) -> bool {
     // `${{` starts an expression with an object.
     template.to_string().replace("${", "$").contains("{{")
 }

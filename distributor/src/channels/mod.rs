@@ -4,10 +4,13 @@
 //! - `kafka`: records; `jdbc`: rows in PostgreSQL; `push`: ntfy
 //! - `server`: TCP under the address policy; `cache`: open connections
 //! - `message`: what they send; `readable` and `report`: messages for people
+//! - `certified`: clients with a destination's certificate; `failover`: several endpoints of one destination
 //! - `failure`: why a message was not sent; `response`: what is kept of a response
 
 mod amqp;
 mod cache;
+mod certified;
+mod failover;
 mod failure;
 mod jdbc;
 mod kafka;
@@ -29,6 +32,8 @@ use error::Result;
 use outbound::{Outbound, Reply};
 
 pub(crate) use self::amqp::Broker;
+pub(crate) use self::certified::CertifiedClients;
+pub(crate) use self::failover::Rotations;
 pub(crate) use self::failure::Failure;
 use self::failure::bad_endpoint;
 pub(crate) use self::jdbc::Jdbc;
@@ -45,6 +50,8 @@ pub(crate) struct Channels {
     pub(crate) http: Outbound,
     /// For addresses that customers chose. It shares no connections with `http`, because addresses are checked when connecting.
     pub(crate) customer_http: Outbound,
+    pub(crate) certified: CertifiedClients,
+    pub(crate) rotations: Rotations,
     /// None without `SMTP_URL`.
     pub(crate) mail: Option<Mailer>,
     /// None without `AMQP_URL`.
@@ -88,7 +95,8 @@ impl Channels {
 
     pub(crate) async fn send(&self, message: &Message, now: Timestamp) -> Result<Reply, Failure> {
         let missing = |setting: &str| Err(Failure::Outage(format!("{setting} is missing")));
-        let http = self.http_for(message.creator);
+        let certified = self.certified_http(&message.configuration, message.creator)?;
+        let http = certified.as_ref().unwrap_or(self.http_for(message.creator));
         match message.configuration.protocol {
             Protocol::Rest => rest::send(http, message, now).await,
             Protocol::Slack => rest::send_to_slack(http, message, now).await,

@@ -19,12 +19,15 @@ use prometheus_client::metrics::family::Family;
 use service::metrics::Metrics;
 
 use self::verdict::{Verdict, classify, failed};
-use crate::channels::{Channels, Failure, Message, excerpt};
+use crate::channels::{Channels, Failure, Message, excerpt, storable};
+use crate::model::diagnostics::Diagnostics;
 use crate::model::placement::Placement;
-use crate::model::webhook::{self, Envelope};
+use crate::model::transform::Transform;
+use crate::model::webhook::Envelope;
 use crate::operations::completion::refresh;
 use crate::operations::{Context, Storage, callbacks, notices};
 use crate::store::deliveries::{self, Exchange};
+use crate::store::warnings::{self, Subject};
 use crate::store::{delivery_health, destinations};
 
 /// How often one delivery checks whether its destination's maintenance is over. An update through the API resumes it at once.
@@ -71,6 +74,8 @@ pub(crate) struct Attempt {
     sent: Option<Exchange>,
     /// The recipients of a mail whom later attempts leave out. None if that has not changed.
     reached: Option<Vec<String>>,
+    /// Warnings for its destination.
+    diagnostics: Diagnostics,
 }
 
 impl Attempt {
@@ -79,6 +84,7 @@ impl Attempt {
             verdict: outcome.into(),
             sent: None,
             reached: None,
+            diagnostics: Diagnostics::default(),
         }
     }
 
@@ -101,6 +107,7 @@ enum Loaded {
     Ready {
         message: Box<Message>,
         max_retries: Option<i64>,
+        diagnostics: Diagnostics,
     },
     /// Nothing is sent now.
     Skipped(Outcome),
@@ -109,8 +116,12 @@ enum Loaded {
 /// Loads the delivery that has the job's id, and sends it.
 pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -> Attempt {
     let id = DeliveryId::new(&job.id);
-    let (message, max_retries) = match storage.read(move |cx| load(cx, &id)).await {
-        Ok(Loaded::Ready { message, max_retries }) => (message, max_retries),
+    let (mut message, max_retries, mut diagnostics) = match storage.read(move |cx| load(cx, &id)).await {
+        Ok(Loaded::Ready {
+            message,
+            max_retries,
+            diagnostics,
+        }) => (message, max_retries, diagnostics),
         Ok(Loaded::Skipped(outcome)) => return Attempt::unsent(outcome),
         Err(error) if is_transient(&error) => {
             tracing::warn!(delivery = job.id, %error, "a delivery waits: it cannot be read");
@@ -125,7 +136,12 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
         }
     };
     let started_at = storage.clock.timestamp();
-    let result = channels.send(&message, started_at).await;
+    let result = if message.configuration.endpoints.is_empty() {
+        channels.send(&message, started_at).await
+    } else {
+        // Boxed, so that the attempts of other destinations stay small. The lane is the destination's id.
+        Box::pin(channels.send_to_any(&job.lane, &mut message, &storage.clock, &mut diagnostics)).await
+    };
     let reply = result.as_ref().ok();
     let sent = Exchange {
         started_at,
@@ -142,6 +158,7 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
             Ok(_) if !message.reached.is_empty() => Some(Vec::new()),
             _ => None,
         },
+        diagnostics,
     }
 }
 
@@ -156,11 +173,12 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
     if delivery.suspended_at.is_some() {
         return Ok(Loaded::Skipped(SUSPENDED));
     }
-    let (configuration, secrets, renamed, creator) = match (&delivery.destination_id, &delivery.target) {
+    let (mut transform, mut renamed) = (Transform::default(), BTreeMap::new());
+    let (configuration, secrets, creator) = match (&delivery.destination_id, &delivery.target) {
         (None, None) => return Err(Error::internal("the delivery has neither a destination nor a target")),
         (None, Some(target)) => {
             let secrets = callbacks::secrets_of(cx, id, &delivery.data_type)?;
-            (cx.vault.open(target)?, secrets, BTreeMap::new(), delivery.creator)
+            (cx.vault.open(target)?, secrets, delivery.creator)
         }
         (Some(id), _) => {
             let Some(destination) = destinations::find(cx.tx, id)? else {
@@ -176,13 +194,14 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
                 _ => Vec::new(),
             };
             let configuration = cx.vault.open(&destination.configuration)?;
-            (configuration, secrets, destination.field_mapping.0, destination.creator)
+            (transform, renamed) = (destination.transform.unwrap_or_default().0, destination.field_mapping.0);
+            (configuration, secrets, destination.creator)
         }
     };
     let presented = presented::load(cx, &delivery, configuration.protocol)?;
     if let Some(why) = presented
         .as_ref()
-        .and_then(|shown| presented::objection(shown, creator))
+        .and_then(|shown| presented::objection(shown, creator, &transform))
     {
         return Ok(Loaded::Skipped(dead(why)));
     }
@@ -197,17 +216,14 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
             Protocol::Email | Protocol::Slack | Protocol::MobilePush
         ),
     };
-    let body = match webhook::body(envelope, &payload, &renamed) {
-        Ok(body) => body,
-        Err(error) => {
-            return Ok(Loaded::Skipped(dead(format!(
-                "no fields of the payload can be renamed: {error}"
-            ))));
-        }
-    };
     let placement = match configuration.protocol {
         Protocol::Kafka => Placement::new(&delivery.data_type, delivery.order_id, &payload),
         _ => Placement::default(),
+    };
+    let mut diagnostics = Diagnostics::default();
+    let body = match transform.body(envelope, payload, &renamed, &mut diagnostics) {
+        Ok(body) => body,
+        Err(error) => return Ok(Loaded::Skipped(dead(storable(&error.to_string())))),
     };
     let message = Box::new(Message {
         id: id.clone(),
@@ -226,6 +242,7 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
     Ok(Loaded::Ready {
         message,
         max_retries: delivery.max_retries,
+        diagnostics,
     })
 }
 
@@ -282,6 +299,13 @@ pub(crate) fn record(
         } else if let Some(error) = sent.and(outcome.error()) {
             delivery_health::count_failure(cx.tx, destination, error, cx.now)?;
         }
+        warnings::record(
+            cx.tx,
+            cx.vault,
+            Subject::Destination(destination),
+            &attempt.diagnostics,
+            cx.now,
+        )?;
         if sent.and_then(|sent| sent.response_status) == Some(StatusCode::GONE.as_u16()) {
             // Resume the lane, so that its waiting deliveries fail now instead of one per pause.
             resume(cx.tx, destination, cx.now)?;

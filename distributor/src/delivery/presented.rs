@@ -7,6 +7,7 @@ use error::Result;
 
 use crate::channels::Presented;
 use crate::model::presentation::Source;
+use crate::model::transform::Transform;
 use crate::operations::Context;
 use crate::store::deliveries::Outgoing;
 use crate::store::report_files;
@@ -30,8 +31,13 @@ pub(super) fn load(cx: &mut Context<'_>, delivery: &Outgoing, protocol: Protocol
     })))
 }
 
-/// Why it must not go to an address of `creator`. A destination may have changed hands since the delivery was stored.
-pub(super) fn objection(presented: &Presented, creator: Creator) -> Option<&'static str> {
+/// Why it must not go to this destination of `creator`. That may have changed hands since the delivery was stored.
+pub(super) fn objection(presented: &Presented, creator: Creator, transform: &Transform) -> Option<&'static str> {
+    if presented.file.is_some() && !transform.masked_fields.is_empty() {
+        return Some(
+            "the destination has masked_fields, which cannot be applied to a submitted file or a report's CSV of orders",
+        );
+    }
     let presentation = &presented.presentation;
     (presentation.source == Source::Report && presentation.all_tenants && creator != Creator::Staff)
         .then_some("the report covers all tenants, and the destination is open to customers")

@@ -38,6 +38,13 @@ impl Allowance {
         }
     }
 
+    pub(crate) fn of_filter() -> Self {
+        Self {
+            field: "filter",
+            ..Self::of_condition()
+        }
+    }
+
     pub(crate) fn of_template() -> Self {
         Self {
             field: "template",

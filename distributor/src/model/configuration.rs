@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 
 use api_common::checks::{ITEMS_MAX, check_texts, hash_of, is_short};
 use distributor_api::destination::{ConfigurationChange, Protocol};
+use distributor_api::options::ENDPOINTS_MAX;
 use distributor_api::subscription::Format;
 use distributor_api::{Creator, TEXT_MAX};
 use error::{Error, Result};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use serde::{Deserialize, Serialize};
+
+use super::client_certificate;
 
 /// Headers that the distributor sets itself. Users cannot override them.
 const OWN_HEADERS: [&str; 5] = [
@@ -56,6 +59,14 @@ pub(crate) struct Configuration {
     /// For S3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) session_token: Option<String>,
+    /// For REST: further URLs that share the load with `endpoint`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) endpoints: Vec<String>,
+    /// PEM, like its key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) client_certificate: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) client_key: Option<String>,
 }
 
 impl Configuration {
@@ -79,7 +90,15 @@ impl Configuration {
         // A token belongs to one access key.
         let keeps_key = change.access_key.is_none() || change.access_key == self.access_key;
         let session_token = change.session_token.or(self.session_token.filter(|_| keeps_key));
+        // An empty text removes the certificate, as it does secrets. The stored key goes with it.
+        let client_certificate = change.client_certificate.unwrap_or(self.client_certificate);
+        let client_certificate = client_certificate.filter(|certificate| !certificate.is_empty());
+        let mut client_key = change.client_key.unwrap_or_else(|| self.client_key.clone());
+        client_key.take_if(|key| client_certificate.is_none() && Some(&*key) == self.client_key.as_ref());
         Self {
+            endpoints: change.endpoints.unwrap_or(self.endpoints),
+            client_certificate,
+            client_key,
             session_token: session_token.filter(|token| !token.is_empty()),
             endpoint: change.endpoint.unwrap_or(self.endpoint),
             method: change.method.unwrap_or(self.method),
@@ -99,6 +118,8 @@ impl Configuration {
     pub(crate) fn check(&self, creator: Creator, endpoints: &dyn EndpointCheck) -> Result<()> {
         check_length("endpoint", &self.endpoint)?;
         endpoints.check_endpoint(self, creator)?;
+        self.check_further_endpoints(creator, endpoints)?;
+        client_certificate::parse(self)?;
         if !matches!(self.method.as_str(), "POST" | "PUT" | "PATCH") {
             return Err(Error::invalid(
                 "method",
@@ -117,6 +138,37 @@ impl Configuration {
             }
         }
         check_texts("events", &self.events)
+    }
+
+    fn check_further_endpoints(&self, creator: Creator, endpoints: &dyn EndpointCheck) -> Result<()> {
+        let count = self.endpoints.len();
+        if count > 0 && self.protocol != Protocol::Rest {
+            let issue = format!(
+                "the protocol {} has one endpoint; only REST can have several",
+                self.protocol
+            );
+            return Err(Error::invalid("endpoints", issue));
+        }
+        if count > ENDPOINTS_MAX {
+            let issue = format!("{count} URLs; at most {ENDPOINTS_MAX} are allowed");
+            return Err(Error::invalid("endpoints", issue));
+        }
+        for (index, url) in self.endpoints.iter().enumerate() {
+            let checked = Self::new(self.protocol, url).check(creator, endpoints);
+            checked.map_err(|error| error.map_field(|_| format!("endpoints[{index}]")))?;
+        }
+        Ok(())
+    }
+
+    /// Each address once, after the name of its field.
+    pub(crate) fn distinct_endpoints(&self) -> Vec<(String, String)> {
+        let mut distinct = vec![("endpoint".to_owned(), self.endpoint.clone())];
+        for (index, url) in self.endpoints.iter().enumerate() {
+            if distinct.iter().all(|(_, known)| known != url) {
+                distinct.push((format!("endpoints[{index}]"), url.clone()));
+            }
+        }
+        distinct
     }
 
     /// The queue lane of a receiver that is not registered: one for each address. Addresses may be secret, so it is a hash.

@@ -1,6 +1,7 @@
 //! Destinations: registered receivers.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use api_common::TenantId;
 use api_common::checks::{check_name, check_texts, is_short};
@@ -8,9 +9,10 @@ use clock::Timestamp;
 use db::Json;
 use distributor_api::destination::{
     DestinationChange, DestinationDetails, DestinationStatus, DestinationSummary, DestinationWithSecret, HealthCheck,
-    HealthStatus, NewDestination, Protocol, TransformConfig,
+    HealthStatus, NewDestination, Protocol,
 };
 use distributor_api::health::DeliveryHealth;
+use distributor_api::options::{REQUESTS, RateLimit, TransformConfig, WINDOW_SEC};
 use distributor_api::secret::MASK;
 use distributor_api::{Creator, DestinationId, TEXT_MAX};
 use error::{Error, Result};
@@ -18,13 +20,15 @@ use serde::{Deserialize, Serialize};
 
 use super::caller::{Caller, assign_creator};
 use super::configuration::{Configuration, EndpointCheck};
+use super::destination_filter::DestinationFilter;
 use super::event::{Event, matches};
 use super::generation::Generation;
 use super::keyring::{Keyring, NextSecret, own_or_random};
 use super::masking::{Unmasker, Update};
 use super::ownership::Key;
 use super::stored::{new_id, null_as_default};
-use super::vault::{Sealed, SealedText, Vault};
+use super::transform::Transform;
+use super::vault::{Sealed, SealedText, StoredJson, Vault};
 use super::{health_check, masked_url};
 
 /// A registered destination, and its row in `destinations`. What is sealed is opened only where it is needed.
@@ -61,6 +65,14 @@ pub(crate) struct Destination {
     /// Who supplied the secrets in its configuration and health check.
     #[serde(with = "null_as_default")]
     secrets_creator: Creator,
+    pub(crate) event_filter: Option<String>,
+    /// None without masks and template.
+    pub(crate) transform: Option<Json<Transform>>,
+    pub(crate) rate_limit: Option<Json<RateLimit>>,
+    pub(crate) is_ordered: bool,
+    /// Newest first.
+    warnings: Option<StoredJson<Vec<String>>>,
+    warned_at: Option<Timestamp>,
 }
 
 impl Destination {
@@ -104,6 +116,12 @@ impl Destination {
             event_generation: Generation::CURRENT,
             created_by: caller.key.clone().map(Json),
             secrets_creator: caller.creator,
+            event_filter: None,
+            transform: None,
+            rate_limit: None,
+            is_ordered: false,
+            warnings: None,
+            warned_at: None,
         };
         defaults.changed(fields, caller, Update::Put, endpoints, vault, now)
     }
@@ -148,7 +166,20 @@ impl Destination {
             status,
             creator: _,
             secret: _,
+            filter,
+            rate_limit,
+            ordered,
         } = change;
+        let (mut transform, mut field_mapping) = (self.transform.unwrap_or_default().0, self.field_mapping);
+        if let Some(given) = transform_config {
+            transform = transform.changed(&given)?;
+            // An empty object removes the mapping, as it did when that was the only part.
+            let is_empty = given.template.is_none() && given.masked_fields.is_none();
+            field_mapping = given
+                .field_mapping
+                .or(is_empty.then(BTreeMap::new))
+                .map_or(field_mapping, Json);
+        }
         if is_reconfigured {
             configuration.check(creator, endpoints).map_err(in_configuration)?;
         }
@@ -164,7 +195,13 @@ impl Destination {
             configuration: vault.seal(&configuration)?,
             protocol: configuration.protocol,
             events: Json(configuration.events),
-            field_mapping: transform_config.map_or(self.field_mapping, |transform| Json(transform.field_mapping)),
+            field_mapping,
+            transform: (transform != Transform::default()).then_some(Json(transform)),
+            event_filter: filter.unwrap_or(self.event_filter),
+            rate_limit: rate_limit.map_or(self.rate_limit, |limit| limit.map(Json)),
+            is_ordered: ordered.unwrap_or(self.is_ordered),
+            warnings: None,
+            warned_at: None,
             tags: tags.map_or(self.tags, Json),
             created_at: if resumes || subscribes { now } else { self.created_at },
             updated_at: now,
@@ -231,8 +268,8 @@ impl Destination {
         })
     }
 
-    /// What a list shows `reader` of it, without `delivery_health`, which needs a query.
-    pub(crate) fn summary(self, reader: Creator, vault: &Vault) -> DestinationSummary {
+    /// What a list shows the caller of it, without `delivery_health`, which needs a query.
+    pub(crate) fn summary(self, caller: &Caller, vault: &Vault) -> DestinationSummary {
         // One damaged row must not hide the others, nor its own id, with which it can be deleted.
         let endpoint = match vault.open(&self.configuration) {
             Ok(configuration) => masked_url::mask(&configuration.endpoint, self.protocol),
@@ -241,6 +278,12 @@ impl Destination {
                 MASK.to_owned()
             }
         };
+        // Warnings may quote payloads, which stay within their tenant, and the staff's among the staff.
+        let reader = caller.creator;
+        let shows_warnings = self.owner == caller.tenant && (!reader.is_customer() || self.creator.is_customer());
+        let warnings = self.warnings.clone().filter(|_| shows_warnings);
+        let unreadable = |_| vec!["the stored warnings cannot be read".to_owned()];
+        let warnings = warnings.map(|stored| vault.open_json(stored).unwrap_or_else(unreadable));
         DestinationSummary {
             health_status: self.health_status(),
             excluded_events: self.excluded_events(),
@@ -258,19 +301,30 @@ impl Destination {
             tags: self.tags.0,
             creator: self.creator,
             tenant: self.owner,
+            delivery_warnings: warnings.unwrap_or_default(),
+            warned_at: self.warned_at.filter(|_| shows_warnings),
             created_by: self.created_by.and_then(|key| key.0.shown_to(reader)),
         }
     }
 
     /// All its settings, with masks in place of the secrets.
-    pub(crate) fn details(self, reader: Creator, vault: &Vault) -> Result<DestinationDetails> {
+    pub(crate) fn details(self, caller: &Caller, vault: &Vault) -> Result<DestinationDetails> {
+        let Transform {
+            masked_fields,
+            template,
+        } = self.transform.clone().unwrap_or_default().0;
         Ok(DestinationDetails {
+            filter: self.event_filter.clone(),
+            rate_limit: self.rate_limit.as_deref().copied(),
+            ordered: self.is_ordered,
             configuration: vault.open(&self.configuration)?.into(),
             transform_config: TransformConfig {
-                field_mapping: self.field_mapping.0.clone(),
+                field_mapping: Some(self.field_mapping.0.clone()),
+                template: template.map(Some),
+                masked_fields: Some(masked_fields).filter(|paths| !paths.is_empty()),
             },
             health_check: self.open_health_check(vault)?.map(health_check::masked),
-            summary: self.summary(reader, vault),
+            summary: self.summary(caller, vault),
         })
     }
 }
@@ -286,11 +340,30 @@ fn check_change(change: &DestinationChange) -> Result<()> {
         let issue = format!("expected at most {TEXT_MAX} characters of text");
         return Err(Error::invalid("description", issue));
     }
-    if let Some(TransformConfig { field_mapping }) = &change.transform_config {
+    if let Some(Some(filter)) = &change.filter {
+        DestinationFilter::check(filter)?;
+    }
+    if let Some(Some(limit)) = &change.rate_limit {
+        check_range("rate_limit.requests", limit.requests, &REQUESTS)?;
+        check_range("rate_limit.window_seconds", limit.window_seconds, &WINDOW_SEC)?;
+    }
+    if let Some(field_mapping) = change
+        .transform_config
+        .as_ref()
+        .and_then(|given| given.field_mapping.as_ref())
+    {
         let paths = field_mapping.keys().chain(field_mapping.values());
         check_texts("transform_config.field_mapping", &paths.cloned().collect::<Vec<_>>())?;
     }
     check_texts("tags", change.tags.as_deref().unwrap_or_default())
+}
+
+fn check_range(field: &str, value: u32, allowed: &RangeInclusive<u32>) -> Result<()> {
+    if !allowed.contains(&value) {
+        let issue = format!("{value}; expected {} to {}", allowed.start(), allowed.end());
+        return Err(Error::invalid(field, issue));
+    }
+    Ok(())
 }
 
 /// The columns of a destination that routing reads, for every event.
@@ -305,6 +378,8 @@ pub(crate) struct Subscriber {
     events: Json<Vec<String>>,
     #[serde(with = "null_as_default")]
     event_generation: Generation,
+    pub(crate) event_filter: Option<String>,
+    pub(crate) is_ordered: bool,
 }
 
 impl Subscriber {

@@ -114,6 +114,8 @@ pub(crate) struct Receiver {
     pub(crate) creator: Creator,
     /// For a subscription's channel, and for a submitted file.
     pub(crate) presentation: Option<Presentation>,
+    /// It gets the events of an order one after the other.
+    pub(crate) is_ordered: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -146,6 +148,7 @@ impl Receiver {
             address,
             creator,
             presentation: None,
+            is_ordered: false,
         })
     }
 
@@ -164,6 +167,7 @@ impl From<&Subscriber> for Receiver {
             address: Address::Registered(known.id.clone()),
             creator: known.creator,
             presentation: None,
+            is_ordered: known.is_ordered,
         }
     }
 }

@@ -95,6 +95,11 @@ impl Inputs {
         self.payload_len
     }
 
+    /// Why `data` is null although the payload is not.
+    pub(crate) fn unreadable(&self) -> Option<&serde_json::Error> {
+        self.unreadable.as_ref()
+    }
+
     /// The values for one evaluation.
     pub(crate) fn values(&self, diagnostics: &mut Diagnostics) -> &Values {
         if let Some(error) = &self.unreadable {

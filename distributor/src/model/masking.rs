@@ -52,9 +52,16 @@ impl Configuration {
             password,
             private_key,
             session_token,
+            endpoints,
+            client_certificate: _,
+            client_key,
         } = self;
+        let further = endpoints
+            .iter_mut()
+            .enumerate()
+            .map(|(index, url)| (format!("endpoints[{index}]"), url));
         Parts {
-            urls: vec![("endpoint".to_owned(), endpoint)],
+            urls: [("endpoint".to_owned(), endpoint)].into_iter().chain(further).collect(),
             headers,
             secrets: vec![
                 (ACCESS_KEY, access_key),
@@ -62,6 +69,7 @@ impl Configuration {
                 ("session_token", session_token),
                 ("password", password),
                 ("private_key", private_key),
+                ("client_key", client_key),
             ],
         }
     }
@@ -98,6 +106,9 @@ impl From<Configuration> for ConfigurationChange {
             host_key: masked.host_key,
             password: masked.password,
             private_key: masked.private_key,
+            endpoints: Some(masked.endpoints).filter(|urls| !urls.is_empty()),
+            client_certificate: masked.client_certificate.map(Some),
+            client_key: masked.client_key.map(Some),
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! - `destination`, `configuration`, `health_check`: who receives, and how; `vault`: how their secrets are stored
 //! - `masking`, `masked_url`: how responses hide those; `keyring`: what signs; `change`: partial changes of rules and subscriptions
+//! - `destination_filter`, `transform`, `masked_fields`, `client_certificate`: the options of a destination
 //! - `submission`: what programs may send; `distribution`: what is sent, and its status; `webhook`: the message
 //! - `event`, `order`, `order_step`, `alert`, `delivery_health`: what happens;
 //!   `rule`, `filter`, `generation`: what decides about it; `allowance`, `diagnostics`:
@@ -17,9 +18,11 @@ pub(crate) mod all_tenants;
 pub(crate) mod allowance;
 pub(crate) mod caller;
 pub(crate) mod change;
+pub(crate) mod client_certificate;
 pub(crate) mod configuration;
 pub(crate) mod delivery_health;
 pub(crate) mod destination;
+pub(crate) mod destination_filter;
 pub(crate) mod diagnostics;
 pub(crate) mod distribution;
 pub(crate) mod due;
@@ -31,6 +34,7 @@ pub(crate) mod health_check;
 pub(crate) mod keyring;
 pub(crate) mod lists;
 pub(crate) mod local_time;
+pub(crate) mod masked_fields;
 pub(crate) mod masked_url;
 pub(crate) mod masking;
 pub(crate) mod message;
@@ -54,6 +58,7 @@ pub(crate) mod subscription;
 pub(crate) mod tally;
 pub(crate) mod task;
 pub(crate) mod tenant;
+pub(crate) mod transform;
 pub(crate) mod vault;
 pub(crate) mod waiting;
 pub(crate) mod webhook;

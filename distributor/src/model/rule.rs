@@ -9,7 +9,7 @@ use clock::Timestamp;
 use distributor_api::Priority;
 use distributor_api::rule::Rule;
 use error::{Error, Result};
-use expr::Template;
+use expr::{Json, Template};
 
 use super::allowance::Allowance;
 use super::configuration::check_length;
@@ -43,20 +43,26 @@ pub(crate) fn check(rule: &Rule, registered: &[Subscriber]) -> Result<()> {
         let issue = format!("{count} destinations; at most {ITEMS_MAX} are allowed");
         return Err(Error::invalid("actions.destinations", issue));
     }
-    let template = actions.template.as_ref();
-    if template.is_some_and(|template| template.to_string().len() > TEMPLATE_MAX) {
-        let issue = format!("it has more than {TEMPLATE_MAX} bytes");
-        return Err(Error::invalid("actions.template", issue));
-    }
     for (index, name) in actions.destinations.iter().enumerate() {
         Receiver::named(registered, name)
             .map_err(|error| error.map_field(|_| format!("actions.destinations[{index}]")))?;
     }
     Filter::check("conditions", &rule.conditions)?;
-    if let Some(template) = template {
-        Template::from_json(template, &NAMES).map_err(|error| Error::invalid("actions.template", error.to_string()))?;
+    if let Some(template) = &actions.template {
+        check_template("actions.template", template)?;
     }
     Ok(())
+}
+
+/// Validates the template of a rule or a destination.
+pub(crate) fn check_template(field: &str, template: &Json) -> Result<()> {
+    if template.to_string().len() > TEMPLATE_MAX {
+        return Err(Error::invalid(field, format!("it has more than {TEMPLATE_MAX} bytes")));
+    }
+    let parsed = Template::from_json(template, &NAMES);
+    parsed
+        .map(drop)
+        .map_err(|error| Error::invalid(field, error.to_string()))
 }
 
 /// Where an event goes, and what the rules have changed about it.

@@ -1,10 +1,10 @@
 //! Why a message has not arrived yet.
 
 use clock::Timestamp;
+use distributor_api::DeliveryId;
 use distributor_api::destination::DestinationStatus;
 use distributor_api::distribution::DeliveryStatus;
 use distributor_api::message::{Waiting, WaitingReason};
-use distributor_api::{BatchId, DeliveryId};
 use jobs::{JobState, ON_HOLD};
 use serde::Deserialize;
 
@@ -24,9 +24,10 @@ pub(crate) struct Circumstances {
     /// When its tenant was suspended.
     suspended_at: Option<Timestamp>,
     suspension_reason: Option<String>,
-    batch_id: Option<BatchId>,
     /// When the rate limit lets the next message start. None without a limit.
     next_slot_at: Option<Timestamp>,
+    /// For an ordered destination: the earliest message about the same order that has not ended.
+    first_in_line: Option<DeliveryId>,
 }
 
 impl Circumstances {
@@ -59,9 +60,9 @@ impl Circumstances {
         } else if self.destination_status == Some(DestinationStatus::Maintenance) {
             let detail = "the destination is in maintenance; set its status to active to send it";
             because(WaitingReason::Maintenance, detail, None)
-        } else if self.due_at >= ON_HOLD && self.batch_id.is_none() {
-            let detail = "an earlier message about the same order has not ended";
-            because(WaitingReason::Ordering, detail, None)
+        } else if let Some(first) = self.first_in_line.as_ref().filter(|_| self.due_at >= ON_HOLD) {
+            let detail = format!("the earlier message {first} about the same order has not ended");
+            because(WaitingReason::Ordering, &detail, None)
         } else if self.due_at >= ON_HOLD {
             let detail = "an earlier distribution of its sequential batch has not ended";
             because(WaitingReason::SequentialBatch, detail, None)

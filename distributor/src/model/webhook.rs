@@ -45,12 +45,17 @@ pub(crate) fn body(
     // Parsed separately, so that the envelope does not count towards the payload's nesting.
     let mut body: Json = around("null").parse()?;
     put(&mut body, "data", payload.parse()?);
+    rename(&mut body, renamed);
+    Ok(body.to_string())
+}
+
+/// Applies a field mapping.
+pub(super) fn rename(body: &mut Json, renamed: &BTreeMap<String, String>) {
     for (from, to) in renamed {
-        if let Some(value) = take(&mut body, from) {
-            put(&mut body, to, value);
+        if let Some(value) = take(body, from) {
+            put(body, to, value);
         }
     }
-    Ok(body.to_string())
 }
 
 /// Removes the value at a path such as `data.total`.

@@ -122,6 +122,7 @@ pub(crate) fn send_test(cx: &mut Context<'_>, caller: &Caller, id: &DestinationI
         name: destination.name,
         address: Address::Registered(destination.id),
         creator: destination.creator,
+        is_ordered: destination.is_ordered,
     };
     Ok(distributions::insert(cx.tx, cx.vault, test, &[receiver], cx.now)?)
 }

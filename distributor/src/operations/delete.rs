@@ -21,7 +21,7 @@ pub(crate) fn delete_destination(
 ) -> Result<DeletedDestination> {
     let destination = destinations::lock(cx.tx, caller, id)?;
     require_unused(cx, &destination, caller.creator)?;
-    destinations::delete(cx.tx, id)?;
+    destinations::delete(cx.tx, id, cx.now)?;
     queue::delete(cx.tx, &health_check_job(id))?;
     // The worker fails each message when it finds no destination, and sends its callback. Doing that here would make the
     // transaction as long as the backlog.

@@ -1,16 +1,17 @@
 //! Routes an event to the destinations, subscriptions and streams that want it.
 
 use std::cell::LazyCell;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use api_common::TenantId;
 use clock::Timestamp;
-use distributor_api::Creator;
 use distributor_api::subscription::{Channel, SubscriptionType};
+use distributor_api::{Creator, DestinationId};
 use error::Result;
 
 use super::context::Context;
 use crate::model::destination::Subscriber;
+use crate::model::destination_filter::DestinationFilter;
 use crate::model::diagnostics::Diagnostics;
 use crate::model::distribution::{NewDistribution, Receiver};
 use crate::model::due::TRIGGER_DELAY;
@@ -26,6 +27,7 @@ use crate::store::{destinations, distributions, rules, streams, subscriptions};
 pub(crate) struct Router {
     owner: TenantId,
     pub(super) destinations: Vec<Subscriber>,
+    filters: HashMap<DestinationId, DestinationFilter>,
     listeners: Vec<Listener>,
     rules: Vec<ParsedRule>,
     /// When the stream of all events was opened. None if it is not open.
@@ -38,11 +40,17 @@ impl Router {
         let mut router = Self {
             owner: owner.clone(),
             destinations: destinations::subscribers(cx.tx, owner)?,
+            filters: HashMap::new(),
             listeners: Vec::new(),
             rules: Vec::new(),
             stream_since: None,
         };
         if publishes {
+            for known in &router.destinations {
+                if let Some(filter) = &known.event_filter {
+                    router.filters.insert(known.id.clone(), DestinationFilter::new(filter));
+                }
+            }
             router.listeners = subscriptions::listeners(cx.tx, cx.vault, owner)?;
             router.rules = rules::enabled(cx.tx, owner)?;
             router.stream_since = streams::open_since(cx.tx, owner, cx.now)?;
@@ -63,14 +71,26 @@ impl Router {
         if self.stream_since.is_some_and(|since| since <= event.at) {
             streams::add(cx.tx, cx.vault, &self.owner, None, event, cx.now)?;
         }
-        let subscribed = self.destinations.iter().filter(|known| known.wants(event));
-        routing.receivers.splice(..0, subscribed.map(Receiver::from));
+        routing.receivers.splice(..0, self.subscribers(cx, event)?);
         routing.receivers.extend(self.notify_listeners(cx, event)?);
         // A destination may be named in several places.
         let mut known = HashSet::new();
         let is_first = |receiver: &Receiver| receiver.destination_id().is_none_or(|id| known.insert(id.clone()));
         routing.receivers.retain(is_first);
         Ok(routing)
+    }
+
+    /// The destinations whose patterns and filter match the event.
+    fn subscribers(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Vec<Receiver>> {
+        let (mut receivers, inputs) = (Vec::new(), LazyCell::new(|| event.inputs()));
+        for known in self.destinations.iter().filter(|known| known.wants(event)) {
+            let (filter, mut diagnostics) = (self.filters.get(&known.id), Diagnostics::default());
+            if filter.is_none_or(|filter| filter.holds(&inputs, &mut diagnostics)) {
+                receivers.push(known.into());
+            }
+            warnings::record(cx.tx, cx.vault, Subject::Destination(&known.id), &diagnostics, cx.now)?;
+        }
+        Ok(receivers)
     }
 
     fn apply_rules(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Routing> {

@@ -64,7 +64,7 @@ impl Listing<'_> {
 pub(crate) fn destinations(
     tx: &mut dyn Transaction,
     vault: &Vault,
-    reader: Creator,
+    caller: &Caller,
     selection: &Selection,
     status: Option<DestinationStatus>,
     protocol: Option<Protocol>,
@@ -76,8 +76,8 @@ pub(crate) fn destinations(
         values: params![status, protocol],
         order: "name",
     };
-    let (rows, pagination) = listing.page(tx, reader, selection)?;
-    let summary = |row: &Row| Ok(row.parse::<Destination>()?.summary(reader, vault));
+    let (rows, pagination) = listing.page(tx, caller.creator, selection)?;
+    let summary = |row: &Row| Ok(row.parse::<Destination>()?.summary(caller, vault));
     let mut destinations = rows.iter().map(summary).collect::<Result<Vec<_>>>()?;
     delivery_health::complete(tx, &mut destinations)?;
     Ok(DestinationList {

@@ -11,7 +11,7 @@ use distributor_api::{Creator, DeliveryId, DestinationId, DistributionId, Priori
 use jobs::{NewTask, ON_HOLD, queue};
 use serde::{Deserialize, Serialize};
 
-use super::Result;
+use super::{Result, ordering};
 use crate::model::configuration::Configuration;
 use crate::model::distribution::{Address, NewDistribution, Receiver, TIMEOUT_DEFAULT};
 use crate::model::presentation::Presentation;
@@ -34,6 +34,7 @@ struct NewDelivery<'a> {
     presentation: Option<Json<&'a Presentation>>,
     #[serde(with = "null_as_default")]
     creator: Creator,
+    ordering_key: Option<&'a str>,
 }
 
 /// Stores a delivery and its job.
@@ -52,6 +53,7 @@ pub(super) fn insert(tx: &mut dyn Transaction, of: &NewDistribution<'_>, to: &Re
         attempts: 0,
         presentation: to.presentation.as_ref().map(Json),
         creator: to.creator,
+        ordering_key: of.order_id.filter(|_| to.is_ordered && of.sequence.is_some()),
     };
     tx.insert("distribution_deliveries", &delivery)?;
     let job = NewTask {
@@ -62,7 +64,8 @@ pub(super) fn insert(tx: &mut dyn Transaction, of: &NewDistribution<'_>, to: &Re
         due_at: if of.is_held { ON_HOLD } else { now },
         expires_at: if of.is_held { ON_HOLD } else { of.expires_at },
     };
-    job.enqueue(tx)
+    job.enqueue(tx)?;
+    ordering::advance(tx, delivery.destination_id.zip(delivery.ordering_key), now)
 }
 
 /// The lane of a receiver that is not registered. An outage pauses it, and must not hold up other tenants who use the same address.
@@ -131,6 +134,7 @@ pub(crate) struct Exchange {
 pub(crate) struct Parents {
     pub(crate) distribution_id: DistributionId,
     pub(crate) destination_id: Option<DestinationId>,
+    ordering_key: Option<String>,
 }
 
 /// Stores the result of a run. `attempt` is the number of the run and its exchange, if something was sent.
@@ -165,13 +169,21 @@ pub(crate) fn record(
         )?;
     }
     let completed_at = status.has_ended().then_some(now);
-    tx.query_opt(
+    let parents: Option<Parents> = tx.query_opt(
         "UPDATE distribution_deliveries SET status = $2, attempts = attempts + $3, started_at = coalesce(started_at, $4),
              completed_at = $5, response_time_ms = coalesce($6, response_time_ms),
              response_status = CASE WHEN $6 IS NULL THEN response_status ELSE $7 END, error_message = $8
-         WHERE id = $1 RETURNING distribution_id, destination_id",
+         WHERE id = $1 RETURNING distribution_id, destination_id, ordering_key",
         params![id, status, sent.is_some(), started_at, completed_at, time_ms, response_status, error],
-    )
+    )?;
+    if let Some(parents) = &parents {
+        ordering::advance(
+            tx,
+            parents.destination_id.as_ref().zip(parents.ordering_key.as_deref()),
+            now,
+        )?;
+    }
+    Ok(parents)
 }
 
 /// The number of a delivery's last attempt, whose row may have been deleted. Earlier releases skipped numbers.
@@ -218,6 +230,7 @@ pub(crate) fn cancel_waiting(tx: &mut dyn Transaction, of: &DistributionId, now:
             cancelled += tx.execute(update, params![id, DeliveryStatus::Cancelled, now])?;
         }
     }
+    ordering::advance_after(tx, of, now)?;
     Ok(cancelled)
 }
 
@@ -273,8 +286,12 @@ pub(crate) fn failed_to(
 /// Queues a failed delivery again. False if another replay was faster.
 pub(crate) fn replay(tx: &mut dyn Transaction, id: &DeliveryId, now: Timestamp) -> Result<bool> {
     let update = "UPDATE distribution_deliveries SET status = $2, completed_at = NULL WHERE id = $1";
-    Ok(queue::replay(tx, id, now, now + TIMEOUT_DEFAULT)?
-        && tx.execute(update, params![id, DeliveryStatus::Retry])? > 0)
+    let is_replayed = queue::replay(tx, id, now, now + TIMEOUT_DEFAULT)?
+        && tx.execute(update, params![id, DeliveryStatus::Retry])? > 0;
+    if is_replayed {
+        ordering::rejoin(tx, id, now)?;
+    }
+    Ok(is_replayed)
 }
 
 /// Queues a delivery that has ended in any way. False if another request was faster.

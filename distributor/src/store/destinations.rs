@@ -1,14 +1,18 @@
 //! The table `destinations`.
 
+use std::num::NonZeroU32;
+use std::time::Duration;
+
 use api_common::TenantId;
 use clock::Timestamp;
 use db::{Transaction, params, select};
 use distributor_api::destination::DestinationStatus;
 use distributor_api::{DeliveryId, DestinationId};
 use error::Error;
+use jobs::limits;
 
-use super::Result;
 use super::creators::{self, hidden_from};
+use super::{Result, ordering};
 use crate::model::caller::Caller;
 use crate::model::destination::{Destination, Subscriber};
 
@@ -22,8 +26,24 @@ pub(crate) fn save(tx: &mut dyn Transaction, destination: &Destination) -> error
     {
         return Err(Error::conflict(format!("there is a destination {name:?} already")));
     }
+    ordering::switch(tx, id, destination.is_ordered, destination.updated_at)?;
+    limit_lane(tx, destination)?;
     const WRITTEN_BY_JOBS: &[&str] = &["last_used", "usage_count", "is_healthy", "checked_at"];
     Ok(tx.upsert_except("destinations", &["id"], WRITTEN_BY_JOBS, destination)?)
+}
+
+/// Passes the rate limit to the queue. An inactive destination has none, so that its messages fail at once.
+fn limit_lane(tx: &mut dyn Transaction, destination: &Destination) -> Result<()> {
+    let limit = destination
+        .rate_limit
+        .as_ref()
+        .filter(|_| destination.status != DestinationStatus::Inactive);
+    match limit.and_then(|limit| Some((NonZeroU32::new(limit.requests)?, limit.window_seconds))) {
+        Some((requests, window_sec)) => {
+            limits::set(tx, &destination.id, requests, Duration::from_secs(window_sec.into()))
+        }
+        None => limits::remove(tx, &destination.id),
+    }
 }
 
 /// Fails with a conflict if the caller has registered too many.
@@ -62,7 +82,10 @@ pub(crate) fn lock_name(tx: &mut dyn Transaction, owner: &TenantId, name: &str) 
     tx.lock::<DestinationId>(query, params![owner, name]).map(drop)
 }
 
-pub(crate) fn delete(tx: &mut dyn Transaction, id: &DestinationId) -> Result<()> {
+/// Deletes a destination. Its waiting messages are no longer held back, so that they fail at once.
+pub(crate) fn delete(tx: &mut dyn Transaction, id: &DestinationId, now: Timestamp) -> Result<()> {
+    ordering::switch(tx, id, false, now)?;
+    limits::remove(tx, id)?;
     tx.send("DELETE FROM destinations WHERE id = $1", params![id])
 }
 
@@ -81,7 +104,11 @@ pub(crate) fn subscribers(tx: &mut dyn Transaction, owner: &TenantId) -> Result<
 }
 
 pub(crate) fn set_status(tx: &mut dyn Transaction, id: &DestinationId, status: DestinationStatus) -> Result<()> {
-    tx.send("UPDATE destinations SET status = $2 WHERE id = $1", params![id, status])
+    tx.send("UPDATE destinations SET status = $2 WHERE id = $1", params![id, status])?;
+    if status == DestinationStatus::Inactive {
+        limits::remove(tx, id)?;
+    }
+    Ok(())
 }
 
 /// Stores the result of a health check. Returns the previous one.

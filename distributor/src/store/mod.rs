@@ -17,6 +17,7 @@ pub(crate) mod listings;
 pub(crate) mod lists;
 mod lookup;
 pub(crate) mod messages;
+mod ordering;
 pub(crate) mod orders;
 pub(crate) mod privacy;
 pub(crate) mod receiver_table;
@@ -46,6 +47,7 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
     include_str!("../../migrations/0010_messages_lists.sql"),
     include_str!("../../migrations/0011_sequences_delivery_health.sql"),
     include_str!("../../migrations/0012_report_files.sql"),
+    include_str!("../../migrations/0013_destination_options.sql"),
 ]);
 
 /// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.

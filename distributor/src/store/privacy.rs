@@ -8,7 +8,7 @@ use distributor_api::distribution::DeliveryStatus;
 use distributor_api::privacy::Person;
 use serde::Deserialize;
 
-use super::{Result, deliveries};
+use super::{Result, deliveries, ordering};
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Mention {
@@ -59,7 +59,7 @@ pub(crate) fn erase_distribution(tx: &mut dyn Transaction, id: &DistributionId, 
     ] {
         tx.send(statement, params![id])?;
     }
-    Ok(())
+    ordering::advance_after(tx, id, now)
 }
 
 pub(crate) fn erase_stream_events(tx: &mut dyn Transaction, owner: &TenantId, person: &Person) -> Result<()> {

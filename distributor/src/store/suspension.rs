@@ -7,7 +7,7 @@ use distributor_api::DeliveryId;
 use jobs::{NEVER, NewTask, ON_HOLD, Priority, queue};
 use serde::{Deserialize, Serialize};
 
-use super::Result;
+use super::{Result, ordering};
 use crate::model::task::Task;
 
 #[derive(Debug, Deserialize)]
@@ -78,6 +78,8 @@ pub(crate) fn release(tx: &mut dyn Transaction, tenant: &TenantId, limit: usize,
         if !queue::release(tx, delivery_id, now, expires_at)? {
             queue::set_expiry(tx, delivery_id, expires_at)?;
         }
+        // It may also have to wait for an earlier event of its order.
+        ordering::rejoin(tx, delivery_id, now)?;
         let delete = "DELETE FROM suspended_deliveries WHERE owner = $1 AND delivery_id = $2";
         tx.send(delete, params![tenant, delivery_id])?;
     }

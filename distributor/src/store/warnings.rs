@@ -1,8 +1,9 @@
-//! The warnings that are stored with rules and subscriptions.
+//! The warnings that are stored with rules, subscriptions and destinations.
 
 use api_common::TenantId;
 use clock::Timestamp;
 use db::{Transaction, columns, params};
+use distributor_api::DestinationId;
 
 use super::Result;
 use crate::model::diagnostics::{Diagnostics, WarningColumns};
@@ -10,12 +11,14 @@ use crate::model::rule::RuleId;
 use crate::model::task::SubscriptionKey;
 use crate::model::vault::Vault;
 
+const DESTINATIONS: &str = "destinations";
 const RULES: &str = "distribution_rules";
 const SUBSCRIPTIONS: &str = "report_subscriptions";
 
 /// A row whose expressions are evaluated.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Subject<'a> {
+    Destination(&'a DestinationId),
     Rule(&'a RuleId),
     Subscription(&'a SubscriptionKey),
 }
@@ -32,6 +35,7 @@ pub(crate) fn record(
         return Ok(());
     }
     let (table, id) = match subject {
+        Subject::Destination(id) => (DESTINATIONS, id.as_str()),
         Subject::Rule(id) => (RULES, id.as_str()),
         Subject::Subscription(id) => (SUBSCRIPTIONS, id.as_str()),
     };
@@ -49,7 +53,7 @@ pub(crate) fn record(
 
 /// Deletes all warnings of `owner`.
 pub(crate) fn clear(tx: &mut dyn Transaction, owner: &TenantId) -> Result<()> {
-    for table in [RULES, SUBSCRIPTIONS] {
+    for table in [DESTINATIONS, RULES, SUBSCRIPTIONS] {
         let update =
             format!("UPDATE {table} SET warnings = NULL, warned_at = NULL WHERE owner = $1 AND warnings IS NOT NULL");
         tx.send(&update, params![owner])?;

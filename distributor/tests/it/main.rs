@@ -6,11 +6,13 @@
 
 mod alerts;
 mod amqp;
+mod client_certificates;
 mod customers;
 mod delivery_health;
 mod destinations;
 mod editing;
 mod encryption;
+mod endpoints;
 mod event_types;
 mod events;
 mod files;
@@ -21,8 +23,11 @@ mod lists;
 mod mail;
 mod mail_server;
 mod messages;
+mod options;
+mod ordering;
 mod ownership;
 mod people;
+mod rate_limits;
 mod reach;
 mod receiver;
 mod report_files;

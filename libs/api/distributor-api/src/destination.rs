@@ -11,8 +11,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use crate::health::DeliveryHealth;
+use crate::options::{PEM_MAX, RateLimit, TransformConfig, null_as_empty, removable, removable_object};
 use crate::ownership::{CreatedBy, unnamed_tenant};
-use crate::schema::{Date, Endpoint, FieldMapping, HeadersChange, Lines, Method, Name, Url, WebhookSecret};
+use crate::schema::{Date, Endpoint, FurtherUrls, HeadersChange, Lines, Method, Name, Url, WebhookSecret};
 use crate::values::{Creator, DestinationId, DistributionId, LIMIT_MAX, TEXT_MAX};
 
 /// The range of a health check's `interval_seconds`.
@@ -110,7 +111,7 @@ fn require_basics(schema: &mut Schema) {
     *schema = destination.try_into().expect("it is still an object");
 }
 
-/// The fields to change. Those that are missing or null stay as they are, except that a null `health_check` ends the checks.
+/// The fields to change. Those that are missing or null stay as they are, except where null is said to remove something.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct DestinationChange {
     #[schemars(with = "Option<Name>")]
@@ -123,7 +124,11 @@ pub struct DestinationChange {
     #[serde(default, deserialize_with = "object_or_null")]
     pub transform_config: Option<TransformConfig>,
     /// `null` ends the checks.
-    #[serde(default, deserialize_with = "keep_null", skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "removable_object",
+        skip_serializing_if = "Option::is_none"
+    )]
     #[schemars(with = "Option<HealthCheck>")]
     pub health_check: Option<Option<HealthCheckChange>>,
     #[schemars(with = "Option<Lines>")]
@@ -135,11 +140,20 @@ pub struct DestinationChange {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub secret: Option<String>,
-}
-
-/// Tells `null` from a missing field.
-fn keep_null<'a, D: Deserializer<'a>>(field: D) -> Result<Option<Option<HealthCheckChange>>, D::Error> {
-    object_or_null(field).map(Some)
+    /// An expression about `type`, `timestamp` and `data` that selects among its `events`. `null` removes it.
+    #[serde(default, deserialize_with = "removable", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = expr::LENGTH_MAX), example = &"data.weight > 5")]
+    pub filter: Option<Option<String>>,
+    /// `null` removes the limit.
+    #[serde(
+        default,
+        deserialize_with = "removable_object",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub rate_limit: Option<Option<RateLimit>>,
+    /// Whether an event of an order waits until the earlier ones of that order have ended. The default is false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ordered: Option<bool>,
 }
 
 /// Where and how to send. Responses show secrets as `********`, which in a request keeps the stored one. With `PATCH`, an empty
@@ -176,14 +190,18 @@ pub struct ConfigurationChange {
     /// For SFTP, instead of a password, in OpenSSH's format or PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private_key: Option<String>,
-}
-
-/// Renames fields in the body that the receiver gets.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-pub struct TransformConfig {
-    #[serde(default)]
-    #[schemars(with = "FieldMapping")]
-    pub field_mapping: BTreeMap<String, String>,
+    /// For REST: further URLs that share the load with `endpoint`. `null` removes them.
+    #[serde(default, deserialize_with = "null_as_empty", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<FurtherUrls>")]
+    pub endpoints: Option<Vec<String>>,
+    /// For mutual TLS: a certificate in PEM format, followed by any intermediate ones. `null` removes it and its key.
+    #[serde(default, deserialize_with = "removable", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = PEM_MAX))]
+    pub client_certificate: Option<Option<String>>,
+    /// The certificate's private key in PEM format: RSA, ECDSA or Ed25519, without a passphrase.
+    #[serde(default, deserialize_with = "removable", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = PEM_MAX))]
+    pub client_key: Option<Option<String>>,
 }
 
 /// Polls a URL. Any 2xx response means that the receiver is healthy.
@@ -268,6 +286,11 @@ pub struct DestinationSummary {
     /// Event types that match its `events` but are not sent, because they were added later. Changing `events` includes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_events: Vec<String>,
+    /// What went wrong with its filter, its template or one of several endpoints since it was last changed, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub delivery_warnings: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warned_at: Option<Timestamp>,
 }
 
 /// A destination with its settings. `PATCH` and `PUT` take it back as it is.
@@ -278,6 +301,9 @@ pub struct DestinationDetails {
     pub configuration: ConfigurationChange,
     pub transform_config: TransformConfig,
     pub health_check: Option<HealthCheck>,
+    pub filter: Option<String>,
+    pub rate_limit: Option<RateLimit>,
+    pub ordered: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use api_common::checks::{ITEMS_MAX, NAME_MAX};
 use schemars::JsonSchema;
 
+use crate::options::ENDPOINTS_MAX;
 use crate::values::TEXT_MAX;
 
 #[derive(JsonSchema)]
@@ -86,6 +87,22 @@ struct HeaderValue(#[schemars(pattern(r"^[^\u0000-\u0008\u000a-\u001f\u007f]*$")
 #[schemars(inline, extend("maxProperties" = ITEMS_MAX / 2))]
 #[schemars(extend("propertyNames" = Line::<NAME_MAX>::json_schema(generator)))]
 pub(crate) struct FieldMapping(BTreeMap<String, Line<NAME_MAX>>);
+
+/// Paths such as `data.items.price`. A name applies to each item of a list; `*` stands for every field or item.
+#[derive(JsonSchema)]
+#[schemars(inline, example = ["data.reference"])]
+pub(crate) struct MaskedFields(#[schemars(length(max = ITEMS_MAX))] Vec<MaskedField>);
+
+#[derive(JsonSchema)]
+#[schemars(inline)]
+struct MaskedField(#[schemars(length(max = NAME_MAX), pattern(MASKED_FIELD))] String);
+
+const MASKED_FIELD: &str =
+    r"^data(\.(\*|[^.*\[\]\u0000-\u0020\u007f-\u009f]+( +[^.*\[\]\u0000-\u0020\u007f-\u009f]+)*))+$";
+
+#[derive(JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct FurtherUrls(#[schemars(length(max = ENDPOINTS_MAX))] Vec<Url>);
 
 /// A day in UTC, or a time with its zone. A day as the end of a period includes that day.
 #[derive(JsonSchema)]

@@ -1,0 +1,48 @@
+//! Warns of a destination's options that have no effect, and rejects misspelt ones whose absence would reveal data.
+
+use distributor_api::destination::DestinationChange;
+use service::http::Warnings;
+
+use super::app::Result;
+use super::misspelt;
+use super::warnings::has_double_braces;
+use crate::model::client_certificate;
+use crate::model::configuration::Configuration;
+use crate::model::destination::Destination;
+
+pub(super) fn reject_misspelt(change: &DestinationChange, warnings: &Warnings) -> Result<()> {
+    if change.filter.is_none() {
+        misspelt::FILTER.reject(warnings)?;
+    }
+    misspelt::MASKED_FIELDS.reject(warnings)
+}
+
+pub(super) fn warn(destination: &Destination, configuration: &Configuration, warnings: &Warnings) {
+    if destination.event_filter.is_some() && configuration.events.is_empty() {
+        warnings.add(
+            "filter has no effect without configuration.events; messages that name a destination are not filtered",
+        );
+    }
+    let template = destination
+        .transform
+        .as_ref()
+        .and_then(|transform| transform.template.as_ref());
+    if template.is_some_and(has_double_braces) {
+        warnings.add(
+            "transform_config.template: {{...}} is sent as it is; a value is written as ${...}, such as ${data.weight}",
+        );
+    }
+    if configuration.client_certificate.is_none() {
+        return;
+    }
+    if let Some(warning) = client_certificate::date_warning(configuration, destination.updated_at) {
+        warnings.add(warning);
+    }
+    for (field, url) in configuration.distinct_endpoints() {
+        if url.to_ascii_lowercase().starts_with("http:") {
+            warnings.add(format!(
+                "configuration.client_certificate has no effect on configuration.{field}, which has no TLS"
+            ));
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The clients of destinations that have a client certificate. They are cached, so that their connections are reused.
+
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use api_common::checks::hash_of;
+use distributor_api::Creator;
+use error::Result;
+use lru::LruCache;
+use outbound::Outbound;
+
+use super::Channels;
+use crate::model::client_certificate;
+use crate::model::configuration::Configuration;
+
+/// Most clients that are kept. One that was evicted is built again on its next use.
+const CLIENTS_MAX: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
+/// Clients by a hash of their certificate, key and address policy. Clones share them.
+#[derive(Debug, Clone)]
+pub(crate) struct CertifiedClients(Arc<Mutex<LruCache<String, Outbound>>>);
+
+impl Default for CertifiedClients {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(LruCache::new(CLIENTS_MAX))))
+    }
+}
+
+impl CertifiedClients {
+    fn lock(&self) -> MutexGuard<'_, LruCache<String, Outbound>> {
+        // No panic can leave the cache half changed.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Channels {
+    /// Like [`Self::http_for`], but the client presents the configuration's certificate. None if there is no certificate.
+    pub(crate) fn certified_http(&self, configuration: &Configuration, creator: Creator) -> Result<Option<Outbound>> {
+        let Some(certificate) = &configuration.client_certificate else {
+            return Ok(None);
+        };
+        let name = hash_of(&(certificate, &configuration.client_key, creator.is_customer()));
+        if let Some(client) = self.certified.lock().get(&name) {
+            return Ok(Some(client.clone()));
+        }
+        let Some(certificate) = client_certificate::parse(configuration)? else {
+            return Ok(None);
+        };
+        let client = self.http_for(creator).with_certificate(certificate);
+        Ok(Some(self.certified.lock().get_or_insert(name, || client).clone()))
+    }
+}
