@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use distributor_api::Priority;
+use distributor_api::secret::MASK;
 use distributor_api::subscription::ReportType;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method};
@@ -26,17 +27,23 @@ const PRIORITY: [&str; 4] = ["x-priority", "priority", "prio", "p"];
 /// Validates `https://SERVER/TOPIC`. The error omits the endpoint, because knowing a topic can be enough to read it.
 pub(super) fn check(http: &Outbound, endpoint: &str) -> error::Result<()> {
     http.check(endpoint).map_err(bad_endpoint)?;
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
-    let names_topic = |url: Url| {
-        let topic = url.path().rsplit('/').next().unwrap_or_default();
-        (1..=TOPIC_MAX).contains(&topic.len()) && topic.bytes().all(is_allowed)
-    };
-    if !Url::parse(endpoint).is_ok_and(names_topic) {
+    if topic_of(endpoint).is_none() {
         return Err(bad_endpoint(format!(
             "expected https://SERVER/TOPIC, with a topic of up to {TOPIC_MAX} letters, digits, _ and -"
         )));
     }
     Ok(())
+}
+
+fn is_allowed(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || matches!(letter, '_' | '-')
+}
+
+/// None unless the last part of the path is a valid topic.
+fn topic_of(endpoint: &str) -> Option<String> {
+    let url = Url::parse(endpoint).ok()?;
+    let topic = url.path().rsplit('/').next()?;
+    ((1..=TOPIC_MAX).contains(&topic.len()) && topic.chars().all(is_allowed)).then(|| topic.to_owned())
 }
 
 /// Publishes a message as plain text.
@@ -56,7 +63,23 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Fa
         timeout: ATTEMPT_TIMEOUT,
         reply_max_bytes: SHORT_REPLY_BYTES,
     };
-    rest::exchange(http, request).await
+    let mut reply = rest::exchange(http, request).await?;
+    if let Some(topic) = topic_of(&message.configuration.endpoint) {
+        reply.body = without_topic(&String::from_utf8_lossy(&reply.body), &topic).into();
+    }
+    Ok(reply)
+}
+
+/// Masks the topic wherever it is a whole word. ntfy repeats it in its response, which is stored and shown with the attempt.
+fn without_topic(response: &str, topic: &str) -> String {
+    let masked = |part: &str| match part.strip_prefix(topic) {
+        Some(rest) if !rest.starts_with(is_allowed) => format!("{MASK}{rest}"),
+        _ => part.to_owned(),
+    };
+    response
+        .split_inclusive(|letter| !is_allowed(letter))
+        .map(masked)
+        .collect()
 }
 
 /// Sets a header, unless the destination has it under one of its `names`.
@@ -86,4 +109,26 @@ fn shortened(mut text: String, max_bytes: usize) -> String {
         text.push('…');
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_do_not_reveal_the_topic() {
+        let topic = topic_of("https://ntfy.shop.example/push/fleet?auth=1").unwrap();
+        for (response, shown) in [
+            (
+                r#"{"topic":"fleet","title":"fleets"}"#,
+                r#"{"topic":"********","title":"fleets"}"#,
+            ),
+            (
+                "my-fleet: cannot POST /push/fleet",
+                "my-fleet: cannot POST /push/********",
+            ),
+        ] {
+            assert_eq!(without_topic(response, &topic), shown);
+        }
+    }
 }
