@@ -79,7 +79,8 @@ class Form {
 
   showRelevant() {
     const textAt = (path) => this.fields.find(({ spec }) => spec.path === path).text;
-    for (const { root, spec } of this.fields) root.hidden = spec.applies?.(textAt) === false;
+    // After a change of protocol, the server may ask to remove a value of the old one. A hidden field would not be sent.
+    for (const { root, spec, wasNamed } of this.fields) root.hidden = !wasNamed && spec.applies?.(textAt) === false;
   }
 
   /** The request's body; null if a field is not valid. */

@@ -153,6 +153,7 @@ export class Field {
     const issue = text.startsWith(`${this.spec.path}: `) ? text.slice(this.spec.path.length + 2) : text;
     this.note.append(el("span", { "data-tone": isError ? "failed" : "pending" }, isError ? issue : word("warning", { issue })));
     if (isError) this.control.ariaInvalid = "true";
+    this.wasNamed = true;
     this.root.hidden = false;
     this.root.closest("details")?.setAttribute("open", "");
   }

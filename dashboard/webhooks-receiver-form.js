@@ -6,6 +6,7 @@ import { word } from "/dashboard/webhooks-parts.js";
 import { pathOf, showSecret } from "/dashboard/webhooks-receiver-actions.js";
 
 const PROTOCOLS = ["REST", "EMAIL", "SLACK", "MOBILE_PUSH", "AMQP", "KAFKA", "JDBC", "S3", "SFTP"];
+const WITH_TLS = ["REST", "SLACK", "MOBILE_PUSH", "KAFKA", "JDBC", "S3"];
 const DEFAULTS = { protocol: "REST", configuration: { events: ["delivery_*"] } };
 
 /** A field of `configuration` that only these protocols have. An empty text removes it. */
@@ -34,7 +35,7 @@ const fields = (isNew) => [
   ...advanced([
     { path: "description", empty: "" },
     { path: "creator", options: ["staff", "customer"] },
-    setting("headers", ["REST", "SLACK", "MOBILE_PUSH"], { kind: "headers" }),
+    setting("headers", ["REST", "SLACK", "MOBILE_PUSH", "KAFKA"], { kind: "headers" }),
     setting("method", ["REST"], { options: ["POST", "PUT", "PATCH"] }),
     setting("session_token", ["S3"], { kind: "password" }),
     ...(isNew ? [setting("secret", ["REST"], { path: "secret", kind: "password" })] : []),
@@ -45,8 +46,8 @@ const fields = (isNew) => [
     { path: "rate_limit", kind: "json" },
     { path: "ordered", kind: "flag" },
     setting("endpoints", ["REST"], { kind: "lines", empty: [] }),
-    setting("client_certificate", ["REST"], { kind: "block", empty: null }),
-    setting("client_key", ["REST"], { kind: "block", empty: null }),
+    setting("client_certificate", WITH_TLS, { kind: "block", empty: null }),
+    setting("client_key", WITH_TLS, { kind: "block", empty: null }),
     { path: "health_check", kind: "json" },
     { path: "tags", kind: "list", empty: [] },
   ]),

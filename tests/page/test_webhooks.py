@@ -151,6 +151,21 @@ def test_a_receiver_is_added_changed_and_deleted(page: Page, system: System, sho
     expect(page.get_by_role("heading", name="Receivers")).to_be_focused()
 
 
+def test_a_new_protocol_can_drop_the_secrets_of_the_old_one(page: Page, system: System, shop: Shop) -> None:
+    changed = register(system, "butcher", f"{shop.url}/204", headers={"X-Token": "sesame"})
+    page.goto(f"{system.lb}/dashboard#webhooks")
+    button(receiver(page, "butcher"), "Edit").click()
+    dialog(page).locator("[data-path=protocol] select").select_option("JDBC")
+    field(page, "URL or address").fill(shop.url.replace("http:", "postgres:") + "/shop?user=shop&table=events")
+    button(page, "Save").click()
+    expect(field(page, "Headers")).to_have_attribute("aria-invalid", "true")
+    field(page, "Headers").fill("")
+    button(page, "Save").click()
+    expect(page.get_by_role("dialog")).to_have_count(0)
+    stored = system.call("GET", f"{API}/destinations/{changed}")
+    assert (stored["protocol"], stored["configuration"]["headers"]) == ("JDBC", {})
+
+
 def test_messages_are_filtered_paged_found_and_sent_again(page: Page, system: System, shop: Shop) -> None:
     chosen = register(system, "grocer", f"{shop.url}/204")
     submit(system, "grocer", {"reference": "<b>first</b>", "total": LONG_NUMBER})
