@@ -86,7 +86,9 @@ class Form {
   /** The request's body; null if a field is not valid. */
   body() {
     const body = {};
-    const isSent = (field) => !field.root.hidden && (this.isPatch ? field.text !== field.savedText : field.text !== "");
+    // A checkbox is never blank, and begins with the server's default.
+    const isGiven = ({ spec, text, savedText }) => text !== (this.isPatch || spec.kind === "flag" ? savedText : "");
+    const isSent = (field) => !field.root.hidden && isGiven(field);
     for (const field of this.fields.filter(isSent)) {
       try {
         field.writeTo(body);

@@ -3,7 +3,10 @@
 import { addViewWords } from "/dashboard/webhooks-parts.js";
 
 addViewWords({
-  masked: ["******** stands for a stored secret. Leave it to keep the secret.", "******** indica un segreto salvato. Lascialo per conservarlo."],
+  masked: [
+    "******** keeps a stored secret. For another server, type the secret again or remove it.",
+    "******** conserva un segreto salvato. Per un altro server, riscrivi il segreto o toglilo.",
+  ],
   savedOff: ["{name} is saved, and still switched off.", "{name}: salvato, e ancora disattivato."],
   "bad.header": ["got “{line}”; expected Name: value", "ricevuto «{line}»; atteso Nome: valore"],
   "bad.twice": ["“{name}” is given twice", "«{name}» compare due volte"],

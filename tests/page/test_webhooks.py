@@ -166,6 +166,35 @@ def test_a_new_protocol_can_drop_the_secrets_of_the_old_one(page: Page, system: 
     assert (stored["protocol"], stored["configuration"]["headers"]) == ("JDBC", {})
 
 
+def test_a_receivers_options_are_set_and_removed(page: Page, system: System, shop: Shop) -> None:
+    path = f"{API}/destinations/{register(system, 'butcher', f'{shop.url}/204', events=['delivery_failed'])}"
+    before = system.call("GET", path)
+    page.goto(f"{system.lb}/dashboard#webhooks")
+
+    def save(values: dict[str, str]) -> Any:
+        button(receiver(page, "butcher"), "Edit").click()
+        page.get_by_text("More settings").click()
+        for label, text in values.items():
+            field(page, label).fill(text)
+        button(page, "Save").click()
+        expect(page.get_by_role("dialog")).to_have_count(0)
+        return system.call("GET", path)
+
+    options = {
+        "Condition": "data.weight > 5",
+        "Masked fields": "data.origin, data.destination",
+        "Template": '{"kilos": "${data.weight}"}',
+        "Rate limit": '{"requests": 10}',
+        "Further URLs that share the load": f"{shop.url}/200",
+    }
+    stored = save(options)
+    assert (stored["filter"], stored["rate_limit"]["requests"]) == ("data.weight > 5", 10)
+    assert stored["transform_config"]["masked_fields"] == ["data.origin", "data.destination"]
+    assert stored["transform_config"]["template"] == {"kilos": "${data.weight}"}
+    assert stored["configuration"]["endpoints"] == [f"{shop.url}/200"]
+    assert save(dict.fromkeys(options, "")) == before
+
+
 def test_messages_are_filtered_paged_found_and_sent_again(page: Page, system: System, shop: Shop) -> None:
     chosen = register(system, "grocer", f"{shop.url}/204")
     submit(system, "grocer", {"reference": "<b>first</b>", "total": LONG_NUMBER})
@@ -286,7 +315,8 @@ def test_rules_and_subscriptions_are_added_changed_and_deleted(page: Page, syste
 
 
 def test_staff_see_all_tenants_and_only_the_buttons_that_they_may_use(page: Page, tmp_path: Path) -> None:
-    with running(tmp_path, "webhooks-secure", "--secure", ALLOW_NETS="127.0.0.0/8") as system, running_shop() as shop:
+    secured = running(tmp_path, "webhooks-secure", "--secure", ALLOW_NETS="127.0.0.0/8")
+    with secured as system, running_shop() as shop, running_shop() as other:
 
         def key(name: str, role: str, tenant: str = "default") -> str:
             line: list[str | Path] = [PROGRAM, "key", "create", name, "--role", role, "--tenant", tenant]
@@ -323,9 +353,9 @@ def test_staff_see_all_tenants_and_only_the_buttons_that_they_may_use(page: Page
 
         # Stored headers do not follow a receiver to another server.
         button(ours, "Edit").click()
-        field(page, "URL or address").fill("http://127.0.0.1:1/")
+        field(page, "URL or address").fill(f"{other.url}/204")
         page.keyboard.press("Enter")
         expect(field(page, "Headers")).to_be_focused()
         field(page, "Headers").fill("X-Token: other")
         button(page, "Save").click()
-        expect(ours).to_contain_text("http://127.0.0.1:1/")
+        expect(ours).to_contain_text(f"{other.url}/204")
