@@ -62,11 +62,12 @@ async fn event_type(State(app): AppState, caller: Caller, Path(name): Path<Strin
     if let Some(built_in) = event_types::visible_to(caller.creator).find(|built_in| built_in.name == name) {
         return Ok(Json(built_in.into()));
     }
+    let unknown = Error::not_found(format!("no event type {name:?}; GET /event-types lists them"));
     if caller.creator.is_customer() {
-        return Err(Error::not_found(format!("no event type {name:?}")).into());
+        return Err(unknown.into());
     }
-    let own = app.storage.read(move |cx| data_types::get(cx, &caller.tenant, &name));
-    Ok(Json(registered(own.await?)))
+    let own = app.storage.read(move |cx| data_types::find(cx, &caller.tenant, &name));
+    Ok(Json(registered(own.await?.ok_or(unknown)?)))
 }
 
 async fn list(State(app): AppState, caller: Caller) -> Result<Json<DataTypeList>> {

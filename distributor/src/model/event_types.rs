@@ -96,9 +96,9 @@ struct Envelope {
     /// The same time in Unix milliseconds.
     timestamp_ms: i64,
     /// Rises with each event of an order. Other messages have none.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u32")]
-    sequence: u32,
+    sequence: Option<u32>,
     /// As the event type's `schema` describes it.
     data: Value,
 }

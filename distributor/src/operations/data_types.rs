@@ -20,13 +20,16 @@ fn is_name(name: &str) -> bool {
     is_line(name, LABEL_MAX) && !matches!(name, "." | "..")
 }
 
+pub(crate) fn find(cx: &mut Context<'_>, owner: &TenantId, name: &str) -> Result<Option<DataType>> {
+    // PostgreSQL rejects some texts, such as those with NUL.
+    if !is_name(name) {
+        return Ok(None);
+    }
+    Ok(data_types::find(cx.tx, owner, name)?)
+}
+
 pub(crate) fn get(cx: &mut Context<'_>, owner: &TenantId, name: &str) -> Result<DataType> {
-    let found = is_name(name)
-        .then(|| data_types::find(cx.tx, owner, name))
-        .transpose()?;
-    found
-        .flatten()
-        .ok_or_else(|| Error::not_found(format!("no data type {name:?}")))
+    find(cx, owner, name)?.ok_or_else(|| Error::not_found(format!("no data type {name:?}")))
 }
 
 pub(crate) fn register(cx: &mut Context<'_>, owner: &TenantId, new: &NewDataType) -> Result<DataType> {

@@ -73,8 +73,12 @@ async fn drill(postgres: Option<&Server>) {
 }
 
 fn settings(database: Option<&str>) -> Vec<(&str, &str)> {
-    let database = database.map(|url| ("DATABASE_URL", url));
-    [("ALLOW_NETS", "127.0.0.0/8")].into_iter().chain(database).collect()
+    // One of the two drills has encrypted rows.
+    let database = database.map(|url| [("DATABASE_URL", url), ("ENCRYPT_PAYLOADS", "1")]);
+    [("ALLOW_NETS", "127.0.0.0/8")]
+        .into_iter()
+        .chain(database.into_iter().flatten())
+        .collect()
 }
 
 /// What is under way when the backup is taken.
