@@ -199,6 +199,14 @@ impl Unmasker {
         if update == Update::Patch {
             change.headers = change.headers.map(|given| merge_headers(&masked.headers, given));
         }
+        // A token belongs to one access key. The masked configuration cannot tell whether a given key is the stored one.
+        if let Some(key) = change.access_key.as_ref().filter(|key| *key != MASK) {
+            if stored.access_key.as_ref() == Some(key) {
+                change.session_token = change.session_token.or_else(|| masked.session_token.clone());
+            } else if stored.session_token.is_some() {
+                change.session_token.take_if(|token| token == MASK);
+            }
+        }
         let mut changed = masked.changed(change);
         changed.protocol = protocol;
         let (new, old) = (changed.parts(), stored.parts());
@@ -299,4 +307,42 @@ fn merge_headers(
     kept.retain(|name, _| !given.keys().any(|given| given.eq_ignore_ascii_case(name)));
     given.extend(kept.into_iter().map(|(name, value)| (name, Some(value))));
     given
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_token_stays_with_its_access_key() {
+        let caller = Caller {
+            tenant: "shop".into(),
+            creator: Creator::Staff,
+            key: None,
+            is_admin: true,
+            chain: api_common::chain::Chain::default(),
+        };
+        let stored = Configuration {
+            access_key: Some("old".to_owned()),
+            session_token: Some("token".to_owned()),
+            ..Configuration::new(Protocol::S3, "https://s3.example/bucket")
+        };
+        for (key, token, expected) in [
+            (MASK, None, Some("token")),
+            ("old", None, Some("token")),
+            ("old", Some(""), None),
+            ("new", None, None),
+            ("new", Some(MASK), None),
+            ("new", Some("other"), Some("other")),
+        ] {
+            let change = ConfigurationChange {
+                access_key: Some(key.to_owned()),
+                session_token: token.map(str::to_owned),
+                ..ConfigurationChange::default()
+            };
+            let mut unmasker = Unmasker::new(&caller, Creator::Staff);
+            let changed = unmasker.configuration(stored.clone(), Protocol::S3, change, Update::Patch);
+            assert_eq!(changed.unwrap().session_token.as_deref(), expected, "{key} {token:?}");
+        }
+    }
 }

@@ -29,7 +29,11 @@ pub(crate) fn save_destination(cx: &mut Context<'_>, destination: &Destination, 
         status: destination.status,
     };
     cx.audit(&destination.owner, action, Resource::Destination(destination), details)?;
-    notices::after_update(cx, &destination.id)?;
+    if action == AuditAction::Register {
+        notices::after_registration(cx, destination)?;
+    } else {
+        notices::after_update(cx, &destination.id)?;
+    }
     let id = &health_check_job(&destination.id);
     if destination.health_check.is_none() {
         queue::delete(cx.tx, id)?;

@@ -4,13 +4,15 @@ use api_common::TenantId;
 use api_common::chain::Chain;
 use clock::Timestamp;
 use distributor_api::audit::{AuditAction, AuditDetails};
+use distributor_api::destination::DestinationStatus;
 use distributor_api::{Creator, DestinationId};
 use error::Result;
 use service::auth::DEFAULT_TENANT;
 
 use super::context::Context;
 use super::routing::Router;
-use crate::model::delivery_health::{Change, HealthRow};
+use crate::model::delivery_health::{Change, HealthRow, Reported};
+use crate::model::destination::Destination;
 use crate::model::distribution::Receiver;
 use crate::model::event::Event;
 use crate::model::stored::payload_json;
@@ -20,6 +22,14 @@ use crate::store::delivery_health;
 /// Reports failures that began by `failing_by`, or a recovery.
 pub(crate) fn after_attempts(cx: &mut Context<'_>, id: &DestinationId, failing_by: Timestamp) -> Result<()> {
     report(cx, id, failing_by, false)
+}
+
+/// A destination that is registered as inactive was never switched off, so nobody is notified, now or at its next change.
+pub(crate) fn after_registration(cx: &mut Context<'_>, destination: &Destination) -> Result<()> {
+    if destination.status == DestinationStatus::Inactive {
+        delivery_health::set_reported(cx.tx, &destination.id, Some(Reported::Disabled))?;
+    }
+    Ok(())
 }
 
 /// Reports that a request has switched the destination off, if it has.

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{Json, Transaction, columns, params, select};
+use db::{Json, Transaction, columns, params, sql};
 use distributor_api::audit::{AuditAction, AuditDetails, AuditEntry, ResourceType};
 use distributor_api::{Creator, DestinationId, DistributionId};
 use serde::{Deserialize, Serialize};
@@ -126,10 +126,16 @@ pub(crate) fn list_of_all_tenants(
     period: &Range<Timestamp>,
     page: Page,
 ) -> Result<Vec<AuditLine>> {
-    let query = select!(
-        AuditRow,
-        "FROM audit_log WHERE created_at >= $1 AND created_at < $2 ORDER BY created_at DESC, id DESC LIMIT $3 OFFSET $4"
+    // The index begins with the owner. Without one, the whole log of seven years would be read.
+    let query = sql!(
+        "WITH RECURSIVE owners (name) AS (
+             SELECT min(owner) FROM audit_log
+             UNION ALL SELECT (SELECT min(owner) FROM audit_log WHERE owner > name) FROM owners WHERE name IS NOT NULL)
+         SELECT {} FROM owners CROSS JOIN audit_log WHERE owner = name AND created_at >= $1 AND created_at < $2
+         ORDER BY created_at DESC, id DESC LIMIT $3 OFFSET $4",
+        columns::<AuditRow>()
     );
+    prefer_indexes(tx)?;
     let rows = tx.query_as(query, params![period.start, period.end, page.limit, page.offset])?;
     let line = |row: AuditRow| AuditLine {
         tenant: Some(row.owner.clone()),

@@ -44,6 +44,14 @@ pub(crate) fn erase_distribution(tx: &mut dyn Transaction, id: &DistributionId, 
         // Deleting the job also keeps an attempt in flight from recording its response.
         jobs::queue::delete(tx, &delivery)?;
     }
+    // An error may quote the payload, and a destination keeps a copy of its last one.
+    tx.send(
+        "UPDATE destinations SET last_error = 'the error was erased with its message' WHERE id IN (
+             SELECT d.destination_id FROM distribution_deliveries AS d JOIN destinations AS t ON t.id = d.destination_id
+             WHERE d.distribution_id = $1 AND (t.last_error = d.error_message OR EXISTS (
+                 SELECT 1 FROM distribution_attempts AS a WHERE a.delivery_id = d.id AND a.error_message = t.last_error)))",
+        params![id],
+    )?;
     tx.send(
         "UPDATE distribution_deliveries SET target = NULL, error_message = NULL, completed_at = coalesce(completed_at, $2),
              status = CASE WHEN status IN ($3, $4) THEN status ELSE $5 END

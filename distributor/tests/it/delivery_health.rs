@@ -163,3 +163,39 @@ async fn operators_are_notified_of_every_tenant_and_customers_only_of_their_own(
     let receivers: Vec<_> = sent.await.iter().map(|one| one["destinations_count"].clone()).collect();
     assert_eq!(receivers, [1], "only the operator's");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn registering_an_inactive_destination_notifies_nobody() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    distributor.register("on-call", &receiver.url(), &["*"]).await;
+    let configuration = json!({ "endpoint": receiver.url() });
+    let draft = json!({ "name": "draft", "protocol": "REST", "configuration": configuration, "status": "inactive" });
+    let (code, draft) = distributor.call(Method::POST, "/destinations/register", draft).await;
+    assert_eq!(code, 201, "{draft}");
+    set_status(&distributor, draft["destination_id"].as_str().unwrap(), "inactive").await;
+    assert_eq!(distributor.get("/messages").await["messages"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasing_a_message_erases_its_error_at_the_destination() {
+    let distributor = Distributor::start().await;
+    let shop = Receiver::start().await;
+    shop.answer_with(&[422]);
+    distributor.register("shop", &shop.url(), &["letter"]).await;
+    let person = json!({ "data_subject": "anna" });
+    let letter = json!({ "data_type": "letter", "payload": 1, "metadata": person, "options": { "max_retries": 0 } });
+    let (_, accepted) = distributor.call(Method::POST, "/distribution/submit", letter).await;
+    distributor
+        .status(accepted["distribution_id"].as_str().unwrap(), "failed")
+        .await;
+    assert_eq!(
+        distributor.call(Method::POST, "/distribution/erase", person).await.0,
+        200
+    );
+    let health = &listed(&distributor, "shop").await["delivery_health"];
+    assert_eq!(
+        json!([health["state"], health["last_error"]]),
+        json!(["failing", "the error was erased with its message"])
+    );
+}

@@ -6,6 +6,7 @@
 
 mod alerts;
 mod amqp;
+mod backup;
 mod client_certificates;
 mod customers;
 mod delivery_health;

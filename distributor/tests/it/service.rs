@@ -1,6 +1,7 @@
 //! The program, which can be killed and started again.
 
 use std::path::PathBuf;
+use std::process::Stdio;
 use std::sync::Arc;
 
 use access::Secret;
@@ -12,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service::testing::Process;
 use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use super::eventually;
@@ -168,6 +170,41 @@ impl Distributor {
         let process = Process::start(self.command("key")).await;
         self.url.clone_from(&process.url);
         self.running = Some(process);
+    }
+
+    /// Replaces its database with a snapshot of another one, whose key it takes too.
+    pub(crate) async fn restore_from(&mut self, source: &Self) {
+        let snapshot = source
+            .client
+            .post(format!("{}/api/v1/distribution/backup/snapshot", source.url));
+        let snapshot = snapshot.send().await.unwrap().text().await.unwrap();
+        self.kill().await;
+        // A restore would wait for the heartbeat of the killed worker.
+        self.execute("DELETE FROM workers");
+        std::fs::copy(source.file("key"), self.file("key")).unwrap();
+
+        // `Process` would wait until it is ready, which it never is in this mode.
+        let mut command = self.command("key");
+        command.arg("--for-restore").stderr(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().unwrap();
+        let mut log = BufReader::new(child.stderr.take().unwrap()).lines();
+        let listening = log.next_line().await.unwrap().unwrap();
+        listening.split_whitespace().last().unwrap().clone_into(&mut self.url);
+        let mut rows = 0;
+        for line in snapshot.lines() {
+            let line: Value = serde_json::from_str(line).unwrap();
+            let (step, body) = match (line.get("head"), line.get("page")) {
+                (Some(head), _) => ("begin", json!({ "backup": "b", "version": head["version"] })),
+                (_, Some(page)) => ("rows", json!({ "backup": "b", "offset": rows, "page": page })),
+                _ => ("finish", json!({ "backup": "b", "rows": line["end"]["rows"] })),
+            };
+            rows += line["page"]["rows"].as_array().map_or(0, Vec::len);
+            let path = format!("/distribution/backup/restore/{step}");
+            let (status, answer) = self.call(Method::POST, &path, body).await;
+            assert_eq!(status, 200, "{step}: {answer}");
+        }
+        child.kill().await.unwrap();
+        self.start_again().await;
     }
 
     /// Ends it in the middle of everything.
