@@ -15,7 +15,7 @@ const DESTINATIONS: &str = "destinations";
 const RULES: &str = "distribution_rules";
 const SUBSCRIPTIONS: &str = "report_subscriptions";
 
-/// A row whose expressions are evaluated.
+/// A row that has warnings.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Subject<'a> {
     Destination(&'a DestinationId),
@@ -46,7 +46,14 @@ pub(crate) fn record(
         return Ok(());
     };
     // The texts may quote a payload, which must stay out of the log.
-    tracing::warn!(table, id, "a filter or template has warnings; its listing shows them");
+    if let Subject::Destination(_) = subject {
+        tracing::warn!(
+            destination = id,
+            "a destination has delivery_warnings; its listing shows them"
+        );
+    } else {
+        tracing::warn!(table, id, "a filter or template has warnings; its listing shows them");
+    }
     let update = format!("UPDATE {table} SET warnings = $2, warned_at = $3 WHERE id = $1");
     tx.send(&update, params![id, vault.seal_json(&merged)?, now])
 }

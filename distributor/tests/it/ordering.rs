@@ -171,6 +171,28 @@ async fn an_erase_releases_the_next_event() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn resuming_a_tenant_releases_only_the_first_event() {
+    let mut shop = Shop::start(true).await;
+    let (id, _) = shop.place_blocked().await;
+    // The rows of events whose expiry came during a suspension, and the job that the resumption stores.
+    let resumed =
+        "UPDATE jobs SET due_at = 253402300800000, expires_at = 253402300800000, state = 'waiting', worker = NULL;
+         INSERT INTO suspended_deliveries (owner, delivery_id, remaining_ms) SELECT 'default', id, 3600000 FROM jobs;
+         INSERT INTO jobs (id, kind, body, lane, priority, state, due_at, expires_at, run, failures, pause_ms)
+         VALUES ('resume:default', 'resume', 'default', 'resume:default', 0, 'waiting', 0, 253402300800000, 0, 0, 0)";
+    shop.distributor.restart_after(resumed).await;
+    let messages = eventually("the first event is released", async || {
+        let list = shop.distributor.get(&format!("/messages?reference={id}")).await;
+        (list["messages"][3]["waiting"]["reason"] != "ordering").then_some(list["messages"].clone())
+    })
+    .await;
+    assert!(
+        (0..3).all(|later| messages[later]["waiting"]["reason"] == "ordering"),
+        "{messages}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_option_applies_to_the_backlog_when_it_is_switched() {
     let shop = Shop::start(false).await;
     let switch = async |change: Value| patch(&shop.distributor, &shop.path, change).await;
