@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import ssl
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -140,6 +141,30 @@ def test_tls_and_logins(start: Start, tmp_path: Path) -> None:
         assert "SaslAuthenticationFailed" in distributor.first_error(wrong)
         assert "certificate not valid for name" in distributor.first_error(misnamed)
         assert "horse" not in distributor.first_error(wrong) + distributor.log.read_text()
+
+
+def test_a_client_certificate(start: Start, tmp_path: Path) -> None:
+    cluster, (certificate, key) = Cluster(1), self_signed(tmp_path)
+    with running_front(cluster.ports[0], certificate, key) as front:
+        front.tls.verify_mode = ssl.CERT_REQUIRED
+        front.tls.load_verify_locations(certificate)
+        distributor, endpoint = start(CA_FILE=str(certificate)), f"kafkas://127.0.0.1:{front.port}/secured"
+        identity = {"client_certificate": certificate.read_text(), "client_key": key.read_text()}
+        distributor.register("known", "KAFKA", endpoint, **identity)
+        assert distributor.ended(distributor.submit("known", "known"))["status"] == "completed"
+        distributor.register("anonymous", "KAFKA", endpoint)
+        assert distributor.first_error(distributor.submit("anonymous", "anonymous")).startswith("no connection")
+        assert [record.value["data"] for record in cluster.records("secured", 1)] == ["known"]
+
+
+def test_a_masked_order_id_is_not_in_the_key(distributor: Distributor, cluster: Cluster) -> None:
+    destination = distributor.register("bus", "KAFKA", f"kafka://{cluster.brokers}/masked", events=["delivery_*"])
+    distributor.call("PATCH", destination, {"transform_config": {"masked_fields": ["data.id"]}})
+    order = distributor.place_order("pending", "assigned")
+    records = cluster.records("masked", 2)
+    assert order not in repr(records)
+    assert len({record.key for record in records}) == 1
+    assert {record.partition for record in records} == {confluent_kafka.murmur2(order.encode(), PARTITIONS)}
 
 
 def test_brokers_in_the_metadata_pass_the_address_policy(start: Start) -> None:
