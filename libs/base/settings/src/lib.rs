@@ -151,10 +151,21 @@ fn parse_from<C: Parser>(args: impl IntoIterator<Item = impl Into<OsString> + Cl
 
 /// The called command: the program's own, or a subcommand.
 fn called<'a>(mut command: &'a Command, args: &[OsString]) -> &'a Command {
-    for word in args.iter().skip(1) {
-        match command.find_subcommand(word) {
-            Some(below) => command = below,
-            None => break,
+    let mut words = args.iter().skip(1).map(|word| word.to_string_lossy());
+    while let Some(word) = words.next() {
+        if let Some(below) = command.find_subcommand(&*word) {
+            command = below;
+        } else if let Some(name) = word.strip_prefix("--") {
+            // A flag may stand before the subcommand, with its value in the next word.
+            let takes_next = |arg: &clap::Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
+            if command
+                .get_arguments()
+                .any(|arg| arg.get_long() == Some(name) && takes_next(arg))
+            {
+                words.next();
+            }
+        } else {
+            break;
         }
     }
     command
@@ -403,6 +414,23 @@ mod tests {
             assert!(error.contains(part), "{error:?} should contain {part:?}");
         }
         assert_eq!(error.lines().count(), 1, "{error}");
+    }
+
+    #[test]
+    fn flags_may_stand_before_the_called_subcommand() {
+        let url = clap::Arg::new("url").long("url");
+        let command = Command::new("test")
+            .arg(url)
+            .subcommands([Command::new("list"), Command::new("show")]);
+        for line in [
+            "test show",
+            "test --url list show",
+            "test --url=list show",
+            "test --json show list",
+        ] {
+            let args: Vec<OsString> = line.split(' ').map(Into::into).collect();
+            assert_eq!(called(&command, &args).get_name(), "show", "{line}");
+        }
     }
 
     #[test]
