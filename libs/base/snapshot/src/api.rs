@@ -161,6 +161,7 @@ async fn serve_restore(snapshots: Snapshots, listener: TcpListener, access: &Acc
         .get(REST, Right::Public, reject)
         .post(REST, Right::Public, reject)
         .put(REST, Right::Public, reject)
+        .patch(REST, Right::Public, reject)
         .delete(REST, Right::Public, reject);
     let metrics = Metrics::new(snapshots.service.name());
     let router = Server::new(tasks.clone(), metrics, BODY_MAX_BYTES, access.guard()).router(routes);

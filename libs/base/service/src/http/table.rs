@@ -80,6 +80,11 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
         self.add(undescribed(Method::PUT, path, right, routing::put(handler)))
     }
 
+    /// Adds a route for `PATCH`.
+    pub fn patch<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
+        self.add(undescribed(Method::PATCH, path, right, routing::patch(handler)))
+    }
+
     /// Adds a route for `DELETE`.
     pub fn delete<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
         self.add(undescribed(Method::DELETE, path, right, routing::delete(handler)))
