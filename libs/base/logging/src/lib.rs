@@ -26,7 +26,7 @@ use crate::visible::visible_in_line;
 
 /// Libraries whose lines are left out unless the filter names them, because our own lines already report the same
 /// events.
-const SILENCED: [&str; 1] = ["lapin"];
+const SILENCED: [&str; 2] = ["lapin", "rskafka"];
 
 /// Sets up logging for the whole process. A second call changes nothing.
 ///
