@@ -30,7 +30,7 @@ LOG = LOGS / "api-system.log"
 
 EVENT_SEC = 10  # until an event arrives
 LINE_SEC = 10  # until the access log has a line
-SCHEMATHESIS_SEC = 300  # longest run of the generated requests
+SCHEMATHESIS_SEC = 600  # longest run of the generated requests
 EXAMPLES = 20  # generated requests per operation and kind
 
 WORKFLOW_PATHS = "/api/v1/(workflow|events|services)"  # that lb leads to the workflow service

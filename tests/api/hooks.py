@@ -17,7 +17,7 @@ EXPRESSION_MAX = 4 * 1024  # characters
 PEM_MAX = 32 * 1024  # characters
 KV_FIELDS = set("ops ordered atomic op key request_id value old new version ttl_sec fence owner token".split())
 RECEIVER = os.environ.get("RECEIVER", "")
-ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION")  # fields with somebody whom our services call
+ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION", "MOBILE_PUSH", "S3")  # fields with somebody whom our services call
 
 
 @schemathesis.hook
@@ -76,7 +76,7 @@ def prepare(value: object) -> None:
             value[name] = RECEIVER
         elif name == "endpoints" and isinstance(item, list):
             value[name] = [RECEIVER if re.match("(?i)\\s*https?:", str(url)) else url for url in item]
-        elif name == "protocol" and item in ("EMAIL", "AMQP", "S3", "SFTP"):
+        elif name == "protocol" and item in ("EMAIL", "AMQP", "S3", "SFTP", "KAFKA", "JDBC", "MOBILE_PUSH"):
             value[name] = "REST"  # the others need a server, or a login
         elif isinstance(item, float) and item.is_integer():
             value[name] = int(item)
