@@ -53,7 +53,7 @@ def test_customers(s: Scenario) -> None:
     s.post(BULK, {"tenant_id": "other", "distributions": [submission()]})
 
     s.act_as("customer")
-    configuration = {"endpoint": s.url("/shop", Reply(500)), "events": ["*", "invoice"], "headers": {"X-Key": "k"}}
+    configuration = {"endpoint": s.url("/shop"), "events": ["*", "invoice"], "headers": {"X-Key": "k"}}
     body = {"name": "shop", "protocol": "REST", "configuration": configuration}
     shop = f"/destinations/{s.post(REGISTER, body)['destination_id']}"
     s.variants(
@@ -63,7 +63,7 @@ def test_customers(s: Scenario) -> None:
         ("creator", "staff"),
         ("name", "staff"),
         ("configuration.endpoint", f"http://{s.down}/"),
-        ("configuration", {"endpoint": s.url("/moved")}),
+        ("configuration", {"endpoint": s.url("/moved", Reply(500))}),
     )
     s.put(staff, {})
     s.post(f"{shop}/test")
