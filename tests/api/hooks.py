@@ -18,6 +18,8 @@ PEM_MAX = 32 * 1024  # characters
 KV_FIELDS = set("ops ordered atomic op key request_id value old new version ttl_sec fence owner token".split())
 RECEIVER = os.environ.get("RECEIVER", "")
 ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION", "MOBILE_PUSH", "S3")  # fields with somebody whom our services call
+MASK = "********"  # stands for a stored secret; Schemathesis takes it from responses
+DATA_TYPES = set()  # the names that were registered with a schema
 
 
 @schemathesis.hook
@@ -41,6 +43,10 @@ def before_call(context, case, kwargs):
     times = [body.get("not_before"), body.get("deadline")]
     if all(isinstance(at, (int, float)) for at in times):
         body["not_before"], body["deadline"] = sorted(times)  # no schema can say that one comes first
+    if case.path.endswith(("/rotate", "/rotate-secret")) and case.body is None:
+        case.body = []  # `null` counts as no body there, so another wrong type takes its place
+    if case.path == "/api/v1/data-types":
+        DATA_TYPES.add(str(body.get("name")))
     prepare(body)
     name_receivers(body)
     replace_endpoint(body.get("configuration"))
@@ -78,6 +84,10 @@ def prepare(value: object) -> None:
             value[name] = [RECEIVER if re.match("(?i)\\s*https?:", str(url)) else url for url in item]
         elif name == "protocol" and item in ("EMAIL", "AMQP", "S3", "SFTP", "KAFKA", "JDBC", "MOBILE_PUSH"):
             value[name] = "REST"  # the others need a server, or a login
+        elif name == "data_type" and isinstance(item, str) and item in DATA_TYPES and 0 < len(item) <= 50 and item.isprintable():
+            value[name] = "unregistered_" + uuid.uuid4().hex  # generated payloads do not meet generated schemas
+        elif item == MASK:
+            value[name] = "secret"
         elif isinstance(item, float) and item.is_integer():
             value[name] = int(item)
         else:
