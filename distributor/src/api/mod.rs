@@ -12,6 +12,7 @@ mod health;
 mod messages;
 mod misspelt;
 mod options;
+mod order_fields;
 mod patterns;
 mod privacy;
 mod read_only;

@@ -4,11 +4,13 @@ use distributor_api::destination::DestinationChange;
 use service::http::Warnings;
 
 use super::app::Result;
-use super::misspelt;
 use super::warnings::has_double_braces;
+use super::{misspelt, order_fields};
 use crate::model::client_certificate;
 use crate::model::configuration::Configuration;
 use crate::model::destination::Destination;
+use crate::model::event::matches;
+use crate::model::event_types::order_events;
 
 pub(super) fn reject_misspelt(change: &DestinationChange, warnings: &Warnings) -> Result<()> {
     if change.filter.is_none() {
@@ -32,6 +34,15 @@ pub(super) fn warn(destination: &Destination, configuration: &Configuration, war
             "transform_config.template: {{...}} is sent as it is; a value is written as ${...}, such as ${data.weight}",
         );
     }
+    if template
+        .and_then(|template| template.as_str())
+        .is_some_and(|text| text.trim_start().starts_with(['{', '[']))
+    {
+        warnings.add("transform_config.template is a string, so the body is one too; for an object, give the template as JSON without quotes around it");
+    }
+    if order_events().any(|kind| configuration.events.iter().any(|pattern| matches(pattern, kind))) {
+        warn_of_order_fields(destination, warnings);
+    }
     if configuration.client_certificate.is_none() {
         return;
     }
@@ -44,5 +55,20 @@ pub(super) fn warn(destination: &Destination, configuration: &Configuration, war
                 "configuration.client_certificate has no effect on configuration.{field}, which has no TLS"
             ));
         }
+    }
+}
+
+fn warn_of_order_fields(destination: &Destination, warnings: &Warnings) {
+    if let Some(filter) = &destination.event_filter {
+        order_fields::warn("filter", filter, warnings);
+    }
+    let Some(transform) = &destination.transform else {
+        return;
+    };
+    for path in &transform.masked_fields {
+        order_fields::warn("transform_config.masked_fields", path, warnings);
+    }
+    if let Some(template) = &transform.template {
+        order_fields::warn("transform_config.template", &template.to_string(), warnings);
     }
 }

@@ -99,9 +99,17 @@ async fn change(
         .flatten()
         .or(change.rate_limit_window_seconds.flatten())
         .is_some();
-    let tenant = app
-        .write_tenant(move |cx| operations::tenants::change(cx, &id, &change))
-        .await?;
+    let name = id.clone();
+    let changed = app.write_tenant(move |cx| {
+        let is_known = store::tenants::is_known(cx.tx, &id)?;
+        Ok((operations::tenants::change(cx, &id, &change)?, is_known))
+    });
+    let (tenant, is_known) = changed.await?;
+    if !is_known {
+        warnings.add(format!(
+            "the tenant {name:?} has registered nothing yet; if its name is misspelt, DELETE removes these settings"
+        ));
+    }
     if has_reason && tenant.status == TenantStatus::Active {
         warnings.add(
             "suspension_reason has no effect, because the tenant is active; send \"status\":\"suspended\" with it",

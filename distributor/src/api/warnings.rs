@@ -53,6 +53,7 @@ fn of_configuration(prefix: &str, configuration: &Configuration, warnings: &Warn
         Protocol::Jdbc,
         Protocol::MobilePush,
     ];
+    of_headers(prefix, configuration, warnings);
     for (field, is_set, protocols) in [
         ("client_certificate", configuration.client_certificate.is_some(), TLS),
         ("method", configuration.method != "POST", HTTP),
@@ -74,6 +75,25 @@ fn of_configuration(prefix: &str, configuration: &Configuration, warnings: &Warn
             };
             warnings.add(format!(
                 "{prefix}{field} has no effect with the protocol {own}; it is for {names}"
+            ));
+        }
+    }
+}
+
+/// Warns of headers that the signature replaces, and of names that differ only in case.
+fn of_headers(prefix: &str, configuration: &Configuration, warnings: &Warnings) {
+    const OWN: [&str; 3] = ["webhook-id", "webhook-signature", "webhook-timestamp"];
+    let mut seen = BTreeMap::new();
+    for name in configuration.headers.keys() {
+        let lower = name.to_ascii_lowercase();
+        if OWN.contains(&lower.as_str()) {
+            warnings.add(format!(
+                "{prefix}headers: {name:?} belongs to the signature, which replaces its value"
+            ));
+        }
+        if let Some(other) = seen.insert(lower, name) {
+            warnings.add(format!(
+                "{prefix}headers: {other:?} and {name:?} are the same header, so it is sent twice"
             ));
         }
     }

@@ -72,6 +72,8 @@ pub(crate) struct Attempt {
     verdict: Verdict,
     /// None if nothing was sent.
     sent: Option<Exchange>,
+    /// The destination's own settings kept the message from being sent. That counts against its health.
+    is_misconfigured: bool,
     /// The recipients of a mail whom later attempts leave out. None if that has not changed.
     reached: Option<Vec<String>>,
     /// Warnings for its destination.
@@ -83,6 +85,7 @@ impl Attempt {
         Self {
             verdict: outcome.into(),
             sent: None,
+            is_misconfigured: false,
             reached: None,
             diagnostics: Diagnostics::default(),
         }
@@ -111,6 +114,8 @@ enum Loaded {
     },
     /// Nothing is sent now.
     Skipped(Outcome),
+    /// The receiver's settings do not allow this message, for this reason.
+    Misconfigured(String),
 }
 
 /// Loads the delivery that has the job's id, and sends it.
@@ -123,6 +128,12 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
             diagnostics,
         }) => (message, max_retries, diagnostics),
         Ok(Loaded::Skipped(outcome)) => return Attempt::unsent(outcome),
+        Ok(Loaded::Misconfigured(why)) => {
+            return Attempt {
+                is_misconfigured: true,
+                ..Attempt::unsent(dead(why))
+            };
+        }
         Err(error) if is_transient(&error) => {
             tracing::warn!(delivery = job.id, %error, "a delivery waits: it cannot be read");
             let later = storage.clock.timestamp() + DATABASE_PAUSE;
@@ -152,6 +163,7 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
     Attempt {
         verdict: classify(&result, max_retries),
         sent: Some(sent),
+        is_misconfigured: false,
         reached: match &result {
             Err(Failure::Partial { reached, .. }) => Some([&message.reached[..], reached].concat()),
             // If it is sent again on request, all get it.
@@ -203,7 +215,7 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
         .as_ref()
         .and_then(|shown| presented::objection(shown, creator, &transform))
     {
-        return Ok(Loaded::Skipped(dead(why)));
+        return Ok(Loaded::Misconfigured(why.into()));
     }
     let payload = cx.vault.open_payload(delivery.payload)?;
     let payload = presented::payload(payload, presented.as_deref(), configuration.protocol)?;
@@ -223,7 +235,7 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
     let mut diagnostics = Diagnostics::default();
     let body = match transform.body(envelope, payload, &renamed, &mut diagnostics) {
         Ok(body) => body,
-        Err(error) => return Ok(Loaded::Skipped(dead(storable(&error.to_string())))),
+        Err(error) => return Ok(Loaded::Misconfigured(storable(&error.to_string()))),
     };
     let message = Box::new(Message {
         id: id.clone(),
@@ -296,7 +308,7 @@ pub(crate) fn record(
     if let Some(destination) = &parents.destination_id {
         if status == DeliveryStatus::Success {
             delivery_health::count_success(cx.tx, destination, cx.now)?;
-        } else if let Some(error) = sent.and(outcome.error()) {
+        } else if let Some(error) = outcome.error().filter(|_| sent.is_some() || attempt.is_misconfigured) {
             delivery_health::count_failure(cx.tx, destination, error, cx.now)?;
         }
         warnings::record(

@@ -197,6 +197,11 @@ pub(crate) fn built_in() -> &'static [BuiltIn] {
     &ALL
 }
 
+/// The types of an order's steps.
+pub(crate) fn order_events() -> impl Iterator<Item = &'static str> {
+    ORDERS.iter().map(|(name, _)| *name)
+}
+
 pub(crate) fn visible_to(reader: Creator) -> impl Iterator<Item = &'static BuiltIn> {
     let is_for_staff = |reach| matches!(reach, Reach::PublishedToStaff | Reach::AddressedByStaff);
     built_in()

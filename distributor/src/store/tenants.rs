@@ -52,6 +52,12 @@ pub(crate) fn list(tx: &mut dyn Transaction, page: Page) -> Result<(Vec<TenantSe
     Ok((tenants, total))
 }
 
+/// Whether [`list`] has this tenant.
+pub(crate) fn is_known(tx: &mut dyn Transaction, tenant: &TenantId) -> Result<bool> {
+    let query = sql!("SELECT count(*) FROM {KNOWN} WHERE tenant = $2");
+    Ok(tx.query_one::<u64>(query, params![DEFAULT_TENANT, tenant])? > 0)
+}
+
 pub(crate) fn save(tx: &mut dyn Transaction, settings: &TenantSettings) -> Result<()> {
     tx.upsert("tenant_settings", &["tenant"], settings)
 }

@@ -199,3 +199,31 @@ async fn erasing_a_message_erases_its_error_at_the_destination() {
         json!(["failing", "the error was erased with its message"])
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_template_that_cannot_be_filled_in_makes_its_destination_failing() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    let broken = json!({ "transform_config": { "template": { "a": "${data.n // 0}" } } });
+    super::options::register(&distributor, &receiver.url(), broken).await;
+    let sent = distributor.submit("shop", json!({ "n": 1 }), json!({})).await;
+    distributor.status(&sent, "failed").await;
+    let health = listed(&distributor, "shop").await["delivery_health"].clone();
+    assert_eq!(health["state"], "failing");
+    assert!(health["last_error"].as_str().unwrap().contains("template"), "{health}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_test_ends_the_pause_of_a_repaired_receiver() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    let id = distributor.register("shop", &receiver.url(), &[]).await.destination_id;
+    distributor.execute(&format!(
+        "INSERT INTO lanes (lane, failures, paused_until) VALUES ('{id}', 9, 99999999999999)"
+    ));
+    let (status, answer) = distributor
+        .call(Method::POST, &format!("/destinations/{id}/test"), Value::Null)
+        .await;
+    assert_eq!(status, 200, "{answer}");
+    assert_eq!(receiver.wait_for(1).await[0].body["type"], "test");
+}

@@ -292,3 +292,29 @@ async fn a_message_that_cannot_be_transformed_fails_until_it_is_replayed() {
     assert_eq!(distributor.call(Method::POST, &replay, Value::Null).await.0, 200);
     assert_eq!(receiver.wait_for(1).await[0].text, "[0]");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn likely_mistakes_in_options_are_warned_of_at_once() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    let headers = json!({ "X-A": "1", "x-a": "2", "Webhook-Id": "z" });
+    let fields = json!({
+        "filter": "data.wieght > 5", "configuration": { "events": ["delivery_*"], "headers": headers },
+        "transform_config": { "masked_fields": ["data.refrence"], "template": "{\"a\":\"${data.id}\"" },
+    });
+    let body = shop(&receiver.url(), fields);
+    let (status, answer) = distributor.call(Method::POST, "/destinations/register", body).await;
+    assert_eq!(status, 201, "{answer}");
+    for expected in [
+        "mean data.weight",
+        "mean data.reference",
+        "is a string",
+        "same header",
+        "belongs to the signature",
+    ] {
+        assert!(
+            answer["warnings"].to_string().contains(expected),
+            "{expected}: {answer}"
+        );
+    }
+}

@@ -320,3 +320,13 @@ async fn changes_reach_the_other_distributors_of_a_database() {
         submits_with(status).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn settings_for_an_unknown_tenant_cause_a_warning() {
+    let distributor = Distributor::start().await;
+    for (tenant, is_unknown) in [("defualt", true), ("default", false)] {
+        let (path, change) = (format!("/tenants/{tenant}"), json!({ "retention_days": 7 }));
+        let (status, answer) = distributor.call(Method::PATCH, &path, change).await;
+        assert_eq!((status, answer["warnings"].is_array()), (200, is_unknown), "{answer}");
+    }
+}
