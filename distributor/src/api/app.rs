@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use crate::channels::Channels;
 use crate::model::caller::Caller;
-use crate::model::ownership::Key;
+use crate::model::caller::Key;
 use crate::operations::{Context, Storage};
 use crate::orders::Interest;
 use crate::reporting::Generator;

@@ -1,10 +1,10 @@
 //! Warns of a destination's options that have no effect, and rejects misspelt ones whose absence would reveal data.
 
 use distributor_api::destination::DestinationChange;
+use expr::Json;
 use service::http::Warnings;
 
 use super::app::Result;
-use super::warnings::has_double_braces;
 use super::{misspelt, order_fields};
 use crate::model::client_certificate;
 use crate::model::configuration::Configuration;
@@ -43,10 +43,10 @@ pub(super) fn warn(destination: &Destination, configuration: &Configuration, war
     if order_events().any(|kind| configuration.events.iter().any(|pattern| matches(pattern, kind))) {
         warn_of_order_fields(destination, warnings);
     }
-    if configuration.client_certificate.is_none() {
+    let Some(certificate) = &configuration.client_certificate else {
         return;
-    }
-    if let Some(warning) = client_certificate::date_warning(configuration, destination.updated_at) {
+    };
+    if let Some(warning) = client_certificate::date_warning(certificate, destination.updated_at) {
         warnings.add(warning);
     }
     for (field, url) in configuration.distinct_endpoints() {
@@ -71,4 +71,10 @@ fn warn_of_order_fields(destination: &Destination, warnings: &Warnings) {
     if let Some(template) = &transform.template {
         order_fields::warn("transform_config.template", &template.to_string(), warnings);
     }
+}
+
+/// Whether a template has a placeholder of other template languages. In JSON, `{{` occurs only inside a string.
+pub(super) fn has_double_braces(template: &Json) -> bool {
+    // `${{` starts an expression with an object.
+    template.to_string().replace("${", "$").contains("{{")
 }

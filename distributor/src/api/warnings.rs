@@ -8,10 +8,9 @@ use distributor_api::destination::Protocol;
 use distributor_api::rule::Rule;
 use distributor_api::submission::Submission;
 use distributor_api::subscription::{Channel, Format, ReportType, Subscription, SubscriptionType};
-use expr::Json;
 use service::http::Warnings;
 
-use super::options;
+use super::options::{self, has_double_braces};
 use super::patterns::{self, Events};
 use crate::model::configuration::Configuration;
 use crate::model::destination::Destination;
@@ -164,12 +163,6 @@ pub(super) fn of_rule(rule: &Rule, registered: &[String], warnings: &Warnings) {
     if rule.enabled && conditions.events.is_empty() && conditions.when.is_none() {
         warnings.add("conditions: there are none, so the rule drops every event");
     }
-}
-
-/// Whether a template has a placeholder of other template languages. In JSON, `{{` occurs only inside a string.
-pub(super) fn has_double_braces(template: &Json) -> bool {
-    // `${{` starts an expression with an object.
-    template.to_string().replace("${", "$").contains("{{")
 }
 
 pub(super) fn of_subscription(

@@ -9,7 +9,6 @@ use error::Result;
 use lru::LruCache;
 use outbound::Outbound;
 
-use super::Channels;
 use crate::model::client_certificate;
 use crate::model::configuration::Configuration;
 
@@ -31,22 +30,26 @@ impl CertifiedClients {
         // No panic can leave the cache half changed.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-impl Channels {
-    /// Like [`Self::http_for`], but the client presents the configuration's certificate. None if there is no certificate.
-    pub(crate) fn certified_http(&self, configuration: &Configuration, creator: Creator) -> Result<Option<Outbound>> {
+    /// A client like `plain`, which is that of `creator`, that presents the configuration's certificate. None if there is no certificate.
+    pub(super) fn get(
+        &self,
+        plain: &Outbound,
+        configuration: &Configuration,
+        creator: Creator,
+    ) -> Result<Option<Outbound>> {
         let Some(certificate) = &configuration.client_certificate else {
             return Ok(None);
         };
         let name = hash_of(&(certificate, &configuration.client_key, creator.is_customer()));
-        if let Some(client) = self.certified.lock().get(&name) {
+        if let Some(client) = self.lock().get(&name) {
             return Ok(Some(client.clone()));
         }
-        let Some(certificate) = client_certificate::parse(configuration)? else {
+        let Some(certificate) = client_certificate::parse(Some(certificate), configuration.client_key.as_deref())?
+        else {
             return Ok(None);
         };
-        let client = self.http_for(creator).with_certificate(certificate);
-        Ok(Some(self.certified.lock().get_or_insert(name, || client).clone()))
+        let client = plain.with_certificate(certificate);
+        Ok(Some(self.lock().get_or_insert(name, || client).clone()))
     }
 }

@@ -7,10 +7,13 @@ use clock::Timestamp;
 use distributor_api::{Creator, DeliveryId, Priority};
 use http::{HeaderMap, StatusCode};
 use outbound::Reply;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
-use super::report::Presented;
 use crate::model::configuration::Configuration;
 use crate::model::placement::Placement;
+use crate::model::presentation::Presentation;
+use crate::model::report_file::File;
 
 /// How long a receiver may take.
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,6 +44,14 @@ pub(crate) struct Message {
     pub(crate) reached: Vec<String>,
 }
 
+/// What a message to a subscription, or a submitted file, has beside its body.
+#[derive(Debug)]
+pub(crate) struct Presented {
+    pub(crate) presentation: Presentation,
+    /// The submitted file, or the orders of a report as CSV.
+    pub(crate) file: Option<File>,
+}
+
 impl Message {
     /// The type for a file name, with special characters replaced.
     pub(super) fn plain_kind(&self) -> String {
@@ -53,6 +64,17 @@ impl Message {
         };
         self.kind.chars().map(plain).collect()
     }
+}
+
+/// The `data` of a message. None if a template, mapping or mask has given it another form.
+pub(super) fn data_of<T: DeserializeOwned>(message: &Message) -> Option<T> {
+    #[derive(Deserialize)]
+    struct Body<T> {
+        data: T,
+    }
+    serde_json::from_str::<Body<T>>(&message.body)
+        .ok()
+        .map(|body| body.data)
 }
 
 /// Builds a successful reply for a protocol other than HTTP.

@@ -4,13 +4,12 @@
 //! - `kafka`: records; `jdbc`: rows in PostgreSQL; `push`: ntfy
 //! - `server`: TCP under the address policy; `cache`: open connections
 //! - `message`: what they send; `readable` and `report`: messages for people
-//! - `certified`: clients with a destination's certificate; `failover`: several endpoints of one destination
+//! - `certified`: clients with a destination's certificate; `rotation`: several endpoints of one destination
 //! - `failure`: why a message was not sent; `response`: what is kept of a response
 
 mod amqp;
 mod cache;
 mod certified;
-mod failover;
 mod failure;
 mod jdbc;
 mod kafka;
@@ -21,6 +20,7 @@ mod readable;
 mod report;
 mod response;
 mod rest;
+mod rotation;
 mod s3;
 mod server;
 mod sftp;
@@ -33,15 +33,14 @@ use outbound::{Outbound, Reply};
 
 pub(crate) use self::amqp::Broker;
 pub(crate) use self::certified::CertifiedClients;
-pub(crate) use self::failover::Rotations;
 pub(crate) use self::failure::Failure;
 use self::failure::bad_endpoint;
 pub(crate) use self::jdbc::Jdbc;
 pub(crate) use self::kafka::Kafka;
 pub(crate) use self::mail::Mailer;
-pub(crate) use self::message::Message;
-pub(crate) use self::report::Presented;
+pub(crate) use self::message::{Message, Presented};
 pub(crate) use self::response::{excerpt, storable};
+pub(crate) use self::rotation::Rotations;
 use crate::model::configuration::{Configuration, EndpointCheck};
 
 /// The clients for outgoing messages.
@@ -91,6 +90,11 @@ impl Channels {
         } else {
             &self.http
         }
+    }
+
+    /// Like [`Self::http_for`], but the client presents the configuration's certificate. None if there is no certificate.
+    pub(crate) fn certified_http(&self, configuration: &Configuration, creator: Creator) -> Result<Option<Outbound>> {
+        self.certified.get(self.http_for(creator), configuration, creator)
     }
 
     pub(crate) async fn send(&self, message: &Message, now: Timestamp) -> Result<Reply, Failure> {

@@ -1,5 +1,6 @@
 //! Runs one attempt of a delivery, and records its result.
 
+mod failover;
 mod presented;
 mod verdict;
 
@@ -151,7 +152,14 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
         channels.send(&message, started_at).await
     } else {
         // Boxed, so that the attempts of other destinations stay small. The lane is the destination's id.
-        Box::pin(channels.send_to_any(&job.lane, &mut message, &storage.clock, &mut diagnostics)).await
+        Box::pin(failover::send_to_any(
+            channels,
+            &job.lane,
+            &mut message,
+            &storage.clock,
+            &mut diagnostics,
+        ))
+        .await
     };
     let reply = result.as_ref().ok();
     let sent = Exchange {

@@ -6,9 +6,9 @@
 use api_common::TenantId;
 use api_common::chain::Chain;
 use distributor_api::Creator;
+use distributor_api::ownership::CreatedBy;
 use error::{Error, Result};
-
-use super::ownership::Key;
+use serde::{Deserialize, Serialize};
 
 /// The sender of a request.
 #[derive(Debug, Clone)]
@@ -22,6 +22,22 @@ pub(crate) struct Caller {
     pub(crate) is_admin: bool,
     /// What led to the request.
     pub(crate) chain: Chain,
+}
+
+/// The key of a request, as it is stored with the rows that the request creates.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Key {
+    pub(crate) id: String,
+    pub(crate) name: String,
+    pub(crate) creator: Creator,
+}
+
+impl Key {
+    /// What `reader` gets to see. Staff register webhooks for customers, who must not learn the staff's keys from them.
+    pub(crate) fn shown_to(self, reader: Creator) -> Option<CreatedBy> {
+        let Self { id, name, creator } = self;
+        reader.sees(creator).then_some(CreatedBy { id, name })
+    }
 }
 
 /// The creator of a destination or subscription after `sender` has stored it.

@@ -12,14 +12,12 @@ use rustls::sign::CertifiedKey;
 use x509_cert::Certificate;
 use x509_cert::der::{Decode, Encode};
 
-use super::configuration::Configuration;
-
 const CERTIFICATE: &str = "client_certificate";
 const KEY: &str = "client_key";
 
 /// Parses the certificate and its key, and checks that they belong together. None if there is neither.
-pub(crate) fn parse(configuration: &Configuration) -> Result<Option<CertifiedKey>> {
-    let (chain, key) = match (&configuration.client_certificate, &configuration.client_key) {
+pub(crate) fn parse(chain: Option<&str>, key: Option<&str>) -> Result<Option<CertifiedKey>> {
+    let (chain, key) = match (chain, key) {
         (None, None) => return Ok(None),
         (None, Some(_)) => return Err(Error::invalid(CERTIFICATE, "missing; client_key needs it")),
         (Some(_), None) => return Err(Error::invalid(KEY, "missing; client_certificate needs it")),
@@ -44,8 +42,8 @@ pub(crate) fn parse(configuration: &Configuration) -> Result<Option<CertifiedKey
 }
 
 /// Why receivers will reject the certificate at this time. That is no error, so that its destination can still be changed.
-pub(crate) fn date_warning(configuration: &Configuration, now: Timestamp) -> Option<String> {
-    let chain = parse_chain(configuration.client_certificate.as_ref()?).ok()?;
+pub(crate) fn date_warning(chain: &str, now: Timestamp) -> Option<String> {
+    let chain = parse_chain(chain).ok()?;
     let validity = Certificate::from_der(&chain[0]).ok()?.tbs_certificate.validity;
     let (start, end, now) = (validity.not_before, validity.not_after, now.since(Timestamp::EPOCH));
     if now > end.to_unix_duration() {

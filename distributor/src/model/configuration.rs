@@ -119,7 +119,7 @@ impl Configuration {
         check_length("endpoint", &self.endpoint)?;
         endpoints.check_endpoint(self, creator)?;
         self.check_further_endpoints(creator, endpoints)?;
-        client_certificate::parse(self)?;
+        client_certificate::parse(self.client_certificate.as_deref(), self.client_key.as_deref())?;
         if !matches!(self.method.as_str(), "POST" | "PUT" | "PATCH") {
             return Err(Error::invalid(
                 "method",

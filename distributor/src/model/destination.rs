@@ -18,6 +18,7 @@ use distributor_api::{Creator, DestinationId, TEXT_MAX};
 use error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
+use super::caller::Key;
 use super::caller::{Caller, assign_creator};
 use super::configuration::{Configuration, EndpointCheck};
 use super::destination_filter::DestinationFilter;
@@ -25,7 +26,6 @@ use super::event::{Event, matches};
 use super::generation::Generation;
 use super::keyring::{Keyring, NextSecret, own_or_random};
 use super::masking::{Unmasker, Update};
-use super::ownership::Key;
 use super::stored::{new_id, null_as_default};
 use super::transform::Transform;
 use super::vault::{Sealed, SealedText, StoredJson, Vault};

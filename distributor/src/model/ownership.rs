@@ -2,30 +2,14 @@
 
 use api_common::TenantId;
 use db::Json;
-use distributor_api::ownership::{CreatedBy, ListQuery};
-use distributor_api::{Creator, LIMIT_MAX};
+use distributor_api::LIMIT_MAX;
+use distributor_api::ownership::ListQuery;
 use error::{Error, Result};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use service::auth::DEFAULT_TENANT;
 
-use super::caller::Caller;
+use super::caller::{Caller, Key};
 use super::page::Page;
-
-/// The key of a request, as it is stored with the rows that the request creates.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Key {
-    pub(crate) id: String,
-    pub(crate) name: String,
-    pub(crate) creator: Creator,
-}
-
-impl Key {
-    /// What `reader` gets to see. Staff register webhooks for customers, who must not learn the staff's keys from them.
-    pub(crate) fn shown_to(self, reader: Creator) -> Option<CreatedBy> {
-        let Self { id, name, creator } = self;
-        reader.sees(creator).then_some(CreatedBy { id, name })
-    }
-}
 
 /// The columns of a rule or subscription that say where it comes from.
 #[derive(Debug, Deserialize)]

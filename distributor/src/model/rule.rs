@@ -9,21 +9,20 @@ use clock::Timestamp;
 use distributor_api::Priority;
 use distributor_api::rule::Rule;
 use error::{Error, Result};
-use expr::{Json, Template};
+use expr::Template;
 
 use super::allowance::Allowance;
 use super::configuration::check_length;
 use super::destination::Subscriber;
 use super::diagnostics::Diagnostics;
 use super::distribution::Receiver;
-use super::event::{Event, Inputs, NAMES, PAYLOAD_MAX};
+use super::event::{Event, Inputs, PAYLOAD_MAX};
 use super::filter::Filter;
 use super::generation::Generation;
+use super::transform::check_template;
 
 /// Most rules of a tenant. All of them are looked at for each event.
 pub(crate) const RULES_MAX: usize = 100;
-/// Longest template, in bytes of JSON.
-const TEMPLATE_MAX: usize = 16 * 1024;
 
 id! {
     /// The id of a rule's row. Users know a rule by its name instead.
@@ -52,17 +51,6 @@ pub(crate) fn check(rule: &Rule, registered: &[Subscriber]) -> Result<()> {
         check_template("actions.template", template)?;
     }
     Ok(())
-}
-
-/// Validates the template of a rule or a destination.
-pub(crate) fn check_template(field: &str, template: &Json) -> Result<()> {
-    if template.to_string().len() > TEMPLATE_MAX {
-        return Err(Error::invalid(field, format!("it has more than {TEMPLATE_MAX} bytes")));
-    }
-    let parsed = Template::from_json(template, &NAMES);
-    parsed
-        .map(drop)
-        .map_err(|error| Error::invalid(field, error.to_string()))
 }
 
 /// Where an event goes, and what the rules have changed about it.

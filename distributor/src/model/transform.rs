@@ -5,14 +5,17 @@
 use std::collections::BTreeMap;
 
 use distributor_api::options::TransformConfig;
-use error::Result;
+use error::{Error, Result};
 use expr::{Json, Template};
 use serde::{Deserialize, Serialize};
 
 use super::diagnostics::Diagnostics;
-use super::event::Inputs;
+use super::event::{Inputs, NAMES};
+use super::masked_fields;
 use super::webhook::{self, Envelope};
-use super::{masked_fields, rule};
+
+/// Longest template, in bytes of JSON.
+const TEMPLATE_MAX: usize = 16 * 1024;
 
 /// Why a message has no body for its destination.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +37,17 @@ pub(crate) struct Transform {
     pub(crate) template: Option<Json>,
 }
 
+/// Validates the template of a rule or a destination.
+pub(crate) fn check_template(field: &str, template: &Json) -> Result<()> {
+    if template.to_string().len() > TEMPLATE_MAX {
+        return Err(Error::invalid(field, format!("it has more than {TEMPLATE_MAX} bytes")));
+    }
+    let parsed = Template::from_json(template, &NAMES);
+    parsed
+        .map(drop)
+        .map_err(|error| Error::invalid(field, error.to_string()))
+}
+
 impl Transform {
     /// Validates the masks and the template that `change` sets, and overlays these with them.
     pub(crate) fn changed(self, change: &TransformConfig) -> Result<Self> {
@@ -41,7 +55,7 @@ impl Transform {
             masked_fields::check("transform_config.masked_fields", paths)?;
         }
         if let Some(Some(template)) = &change.template {
-            rule::check_template("transform_config.template", template)?;
+            check_template("transform_config.template", template)?;
         }
         Ok(Self {
             masked_fields: change.masked_fields.clone().unwrap_or(self.masked_fields),

@@ -13,7 +13,6 @@ use lettre::Address;
 use lettre::address::Envelope;
 use lettre::message::header::{ContentTransferEncoding, ContentType};
 use lettre::message::{Attachment, Body, Mailbox, MultiPart, SinglePart};
-use lettre::transport::smtp::Error;
 use outbound::Reply;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
@@ -132,17 +131,4 @@ fn unusable(error: impl std::fmt::Display) -> Failure {
 
 fn too_slow(limit: Duration) -> String {
     format!("the mail server did not finish within {} s", limit.as_secs())
-}
-
-/// Classifies an error that occurred after the login.
-fn classify(error: &Error) -> Failure {
-    let text = format!("the mail server: {error}");
-    match error.status().map(u16::from) {
-        // 421: the server is closing the connection.
-        None | Some(421) => Failure::Outage(text),
-        Some(550..=559) => Failure::Permanent(text),
-        // Such as a full mailbox or greylisting. 53x asks for a login or for TLS, which the operator can add.
-        Some(400..=499 | 530..=539) => Failure::Deferred(text),
-        Some(_) => Failure::Rejected(text),
-    }
 }

@@ -5,12 +5,12 @@
 use api_common::checks::{ITEMS_MAX, hash_of};
 use lettre::Address;
 use lettre::address::Envelope;
+use lettre::transport::smtp;
 use lettre::transport::smtp::client::AsyncSmtpConnection;
 use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
 use lettre::transport::smtp::extension::{Extension, MailBodyParameter, MailParameter};
 use lettre::transport::smtp::response::Response;
 
-use super::classify;
 use crate::channels::failure::{Failure, bad_endpoint};
 
 /// Parses addresses that commas or semicolons separate. One that is there twice counts once.
@@ -116,5 +116,18 @@ fn combine(rejected: &[(&Address, Failure)]) -> Option<Failure> {
         Some(Failure::Rejected(text))
     } else {
         (!rejected.is_empty()).then_some(Failure::Permanent(text))
+    }
+}
+
+/// Classifies an error that occurred after the login.
+fn classify(error: &smtp::Error) -> Failure {
+    let text = format!("the mail server: {error}");
+    match error.status().map(u16::from) {
+        // 421: the server is closing the connection.
+        None | Some(421) => Failure::Outage(text),
+        Some(550..=559) => Failure::Permanent(text),
+        // Such as a full mailbox or greylisting. 53x asks for a login or for TLS, which the operator can add.
+        Some(400..=499 | 530..=539) => Failure::Deferred(text),
+        Some(_) => Failure::Rejected(text),
     }
 }

@@ -1,6 +1,7 @@
 //! An outline as a page for mail programs. Many of them drop style sheets and know no grids, so it has tables and inline styles.
 
-use super::outline::{Block, Cell, Outline, Section, Tone};
+use super::blocks::{Block, Cell, Section, Tone};
+use super::outline::Outline;
 use crate::channels::readable::{escaped, one_line};
 
 // The dashboard's colours.

@@ -1,7 +1,8 @@
 //! A message as people read it: its subject, its formats, and the files that mail, SFTP and S3 carry.
 //!
-//! `outline` arranges a message in `sections`, which `html` and `text` write out. `table` makes CSV.
+//! `outline` arranges a message in `sections` of `blocks`, which `html` and `text` write out. `table` makes CSV.
 
+mod blocks;
 mod html;
 mod outline;
 mod sections;
@@ -11,20 +12,12 @@ mod text;
 use distributor_api::subscription::Format;
 
 use self::outline::Outline;
-use super::message::Message;
+use super::message::{Message, Presented};
 use super::readable;
 use crate::model::local_time::local;
-use crate::model::presentation::{Layout, Presentation, Source};
+use crate::model::presentation::{Layout, Source};
 use crate::model::report_file::File;
 use crate::model::spreadsheet::CSV_TYPE;
-
-/// What a message to a subscription, or a submitted file, has beside its body.
-#[derive(Debug)]
-pub(crate) struct Presented {
-    pub(crate) presentation: Presentation,
-    /// The submitted file, or the orders of a report as CSV.
-    pub(crate) file: Option<File>,
-}
 
 impl Message {
     fn dated(&self) -> Option<&Presented> {

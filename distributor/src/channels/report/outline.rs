@@ -3,10 +3,10 @@
 use distributor_api::subscription::ReportType;
 use jiff::tz::TimeZone;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 
-use super::{Presented, sections};
-use crate::channels::message::Message;
+use super::blocks::{Cell, Section};
+use super::sections;
+use crate::channels::message::{Message, Presented, data_of};
 use crate::channels::readable::{lines, one_line};
 use crate::model::local_time::{PeriodName, local};
 use crate::model::presentation::Source;
@@ -24,42 +24,6 @@ pub(super) struct Outline {
     pub(super) sections: Vec<Section>,
 }
 
-#[derive(Debug)]
-pub(super) struct Section {
-    pub(super) heading: &'static str,
-    pub(super) block: Block,
-    /// A sentence below the block.
-    pub(super) note: Option<String>,
-}
-
-#[derive(Debug)]
-pub(super) enum Block {
-    /// Numbers, each with its label as the detail.
-    Figures(Vec<Cell>),
-    /// At most three columns fit a phone.
-    Table {
-        columns: &'static [&'static str],
-        rows: Vec<Vec<Cell>>,
-    },
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Cell {
-    pub(super) text: String,
-    /// Smaller text below it.
-    pub(super) detail: Option<String>,
-    pub(super) tone: Tone,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Tone {
-    #[default]
-    Plain,
-    Good,
-    Warning,
-    Bad,
-}
-
 /// The fields that all generated reports have.
 #[derive(Debug, Deserialize)]
 struct Common {
@@ -69,17 +33,6 @@ struct Common {
     complete: Option<bool>,
     #[serde(default)]
     all_tenants: bool,
-}
-
-/// The `data` of a message. None if a template, mapping or mask has given it another form.
-pub(super) fn data_of<T: DeserializeOwned>(message: &Message) -> Option<T> {
-    #[derive(Deserialize)]
-    struct Body<T> {
-        data: T,
-    }
-    serde_json::from_str::<Body<T>>(&message.body)
-        .ok()
-        .map(|body| body.data)
 }
 
 impl Outline {
@@ -170,49 +123,5 @@ fn title(kind: ReportType) -> &'static str {
         ReportType::Alert => "Alert report",
         ReportType::Collected => "Scheduled report",
         ReportType::Generated => "Generated report",
-    }
-}
-
-impl Section {
-    pub(super) fn figures(heading: &'static str, figures: Vec<Cell>) -> Self {
-        Self {
-            heading,
-            block: Block::Figures(figures),
-            note: None,
-        }
-    }
-
-    pub(super) fn table(heading: &'static str, columns: &'static [&'static str], rows: Vec<Vec<Cell>>) -> Self {
-        Self {
-            heading,
-            note: rows.is_empty().then(|| "None in this period.".to_owned()),
-            block: Block::Table { columns, rows },
-        }
-    }
-
-    /// Notes that the table has only `shown` of `all` rows.
-    pub(super) fn showing(mut self, shown: usize, all: usize) -> Self {
-        if shown < all {
-            self.note = Some(format!("{shown} of {all} are shown."));
-        }
-        self
-    }
-}
-
-impl Cell {
-    pub(super) fn new(text: impl Into<String>) -> Self {
-        Self {
-            text: text.into(),
-            ..Self::default()
-        }
-    }
-
-    pub(super) fn with_detail(self, detail: impl Into<String>) -> Self {
-        let detail = Some(detail.into()).filter(|detail| !detail.is_empty());
-        Self { detail, ..self }
-    }
-
-    pub(super) fn with_tone(self, tone: Tone) -> Self {
-        Self { tone, ..self }
     }
 }

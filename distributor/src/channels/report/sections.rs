@@ -5,8 +5,8 @@ use distributor_api::subscription::ReportType;
 use jiff::tz::TimeZone;
 use slo::Verdict;
 
-use super::outline::{Cell, Section, Tone, data_of};
-use crate::channels::message::Message;
+use super::blocks::{Cell, Section, Tone};
+use crate::channels::message::{Message, data_of};
 use crate::model::local_time::local;
 use crate::model::report::{
     Audit, AuditLine, Missed, Objective, OrderAtRisk, OrderCounts, Percentiles, Performance, Risks, Step, Steps,

@@ -6,8 +6,7 @@ use distributor_api::subscription::ReportType;
 use expr::Json;
 use jiff::tz::TimeZone;
 
-use super::outline::data_of;
-use crate::channels::message::Message;
+use crate::channels::message::{Message, data_of};
 use crate::channels::readable::{flatten, lines};
 use crate::model::local_time::with_offset;
 use crate::model::presentation::Source;

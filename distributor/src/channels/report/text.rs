@@ -1,6 +1,7 @@
 //! An outline as plain text. Nothing is aligned in columns, because mail programs and Slack use proportional fonts.
 
-use super::outline::{Block, Cell, Outline};
+use super::blocks::{Block, Cell};
+use super::outline::Outline;
 use crate::channels::readable::one_line;
 
 pub(super) fn render(outline: &Outline) -> String {

@@ -4,6 +4,7 @@
 //! where, and `work` uses that to bound the time and the stack of a check before it begins. `violation` words the errors.
 
 mod outline;
+mod units;
 mod violation;
 mod work;
 

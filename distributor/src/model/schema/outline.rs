@@ -116,7 +116,7 @@ impl<'a> Reader<'a> {
                 "$defs" | "definitions" => drop(self.map(value, &at)?),
                 "contentSchema" => _ = self.subschema(value, at)?,
                 "pattern" => own.pattern_states = self.pattern(value.as_str().unwrap_or_default()),
-                "enum" | "const" | "required" | "dependentRequired" => own.entries += super::work::size(value),
+                "enum" | "const" | "required" | "dependentRequired" => own.entries += super::units::size(value),
                 _ => {}
             }
         }

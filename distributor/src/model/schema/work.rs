@@ -6,14 +6,13 @@ use error::{Error, Result};
 use serde_json::Value;
 
 use super::outline::{Index, Outline};
+use super::units::{STEPS_PER_UNIT, size};
 
 /// The units of one request. Comparing a subschema with a value costs about as many units as the value has parts, so a
 /// payload of the largest size can pass through a dozen subschemas even if it is nothing but digits and commas.
 const REQUEST_UNITS: u64 = 8_000_000;
 /// The units for following the references of all subschemas of a schema.
 const REFERENCE_UNITS: u64 = 500_000;
-/// Bytes of text, entries of a list, or steps of a pattern that count as one unit.
-const STEPS_PER_UNIT: u64 = 16;
 /// Most subschemas that are applied within each other: two for each of the 128 levels of a payload, and some to spare.
 const DEPTH_MAX: usize = 300;
 
@@ -112,17 +111,6 @@ pub(super) fn check_references(outline: &Outline) -> Result<()> {
         return Err(Error::invalid(field, issue));
     }
     Ok(())
-}
-
-/// The units of one pass over a value.
-pub(super) fn size(value: &Value) -> u64 {
-    let of_text = |text: &str| text.len() as u64 / STEPS_PER_UNIT;
-    1 + match value {
-        Value::String(text) => of_text(text),
-        Value::Array(items) => items.iter().map(size).sum(),
-        Value::Object(fields) => fields.iter().map(|(name, field)| of_text(name) + size(field)).sum(),
-        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
-    }
 }
 
 /// The units of matching a text: at worst, each byte advances every state that the bytes before it have reached.

@@ -74,7 +74,7 @@ pub struct Actions {
 
 /// A stored rule or subscription.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Listed{T}")]
+#[schemars(rename = "Listed{T}", transform = without_examples)]
 pub struct Listed<T> {
     #[serde(flatten)]
     pub item: T,
@@ -86,6 +86,11 @@ pub struct Listed<T> {
     pub warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warned_at: Option<Timestamp>,
+}
+
+/// The examples of a flattened request lack the fields of the response.
+fn without_examples(schema: &mut schemars::Schema) {
+    schema.remove("examples");
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
