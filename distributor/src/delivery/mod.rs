@@ -201,7 +201,7 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
             (cx.vault.open(target)?, secrets, delivery.creator)
         }
         (Some(id), _) => {
-            let Some(destination) = destinations::find(cx.tx, id)? else {
+            let Some(destination) = destinations::find_for_sending(cx.tx, id)? else {
                 return Ok(Loaded::Skipped(dead("the destination was deleted")));
             };
             // A test shows whether an inactive destination can be switched on again.
@@ -209,10 +209,7 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
             if let Some(outcome) = outcome_of_status(destination.status).filter(|_| !is_probe) {
                 return Ok(Loaded::Skipped(outcome));
             }
-            let secrets = match destination.protocol {
-                Protocol::Rest => destination.secrets(cx.vault, cx.now)?,
-                _ => Vec::new(),
-            };
+            let secrets = destination.secrets(cx.vault, cx.now)?;
             let configuration = cx.vault.open(&destination.configuration)?;
             (transform, renamed) = (destination.transform.unwrap_or_default().0, destination.field_mapping.0);
             (configuration, secrets, destination.creator)

@@ -224,11 +224,6 @@ impl Destination {
         }
     }
 
-    /// The secrets that sign at this time, the newest first.
-    pub(crate) fn secrets(&self, vault: &Vault, now: Timestamp) -> Result<Vec<String>> {
-        self.keyring().secrets(vault, now)
-    }
-
     /// Replaces the secret.
     pub(crate) fn rotated(self, next: &NextSecret, vault: &Vault, now: Timestamp) -> Result<Self> {
         let keyring = self.keyring().rotated(next, vault, now)?;

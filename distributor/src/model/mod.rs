@@ -1,6 +1,6 @@
 //! The distributor's rules, without I/O.
 //!
-//! - `destination`, `configuration`, `health_check`: who receives, and how; `vault`: how their secrets are stored
+//! - `destination`, `sending`, `configuration`, `health_check`: who receives, and how; `vault`: how their secrets are stored
 //! - `masking`, `masked_url`: how responses hide those; `keyring`: what signs; `change`: partial changes of rules and subscriptions
 //! - `destination_filter`, `transform`, `masked_fields`, `client_certificate`: the options of a destination
 //! - `submission`: what programs may send; `distribution`: what is sent, and its status; `webhook`: the message
@@ -51,6 +51,7 @@ pub(crate) mod report_file;
 pub(crate) mod rule;
 pub(crate) mod schedule;
 pub(crate) mod schema;
+pub(crate) mod sending;
 pub(crate) mod spreadsheet;
 pub(crate) mod stored;
 pub(crate) mod submission;

@@ -213,10 +213,10 @@ pub(crate) fn ids(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<D
     )
 }
 
-/// The statuses that occur among the deliveries of a distribution.
+/// The statuses of a distribution's deliveries. They are few, and `DISTINCT` would cost SQLite a temporary table.
 pub(crate) fn statuses(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<DeliveryStatus>> {
     tx.query_as(
-        "SELECT DISTINCT status FROM distribution_deliveries WHERE distribution_id = $1",
+        "SELECT status FROM distribution_deliveries WHERE distribution_id = $1",
         params![of],
     )
 }

@@ -15,6 +15,7 @@ use super::creators::{self, hidden_from};
 use super::{Result, ordering};
 use crate::model::caller::Caller;
 use crate::model::destination::{Destination, Subscriber};
+use crate::model::sending::Sending;
 
 /// Inserts or updates a destination. Fails with a conflict if another one has its name.
 pub(crate) fn save(tx: &mut dyn Transaction, destination: &Destination) -> error::Result<()> {
@@ -54,6 +55,11 @@ pub(crate) fn check_quota(tx: &mut dyn Transaction, caller: &Caller) -> error::R
 /// The destination with this id, of any owner.
 pub(crate) fn find(tx: &mut dyn Transaction, id: &DestinationId) -> Result<Option<Destination>> {
     tx.query_opt(select!(Destination, "FROM destinations WHERE id = $1"), params![id])
+}
+
+/// Like [`find`], for an attempt.
+pub(crate) fn find_for_sending(tx: &mut dyn Transaction, id: &DestinationId) -> Result<Option<Sending>> {
+    tx.query_opt(select!(Sending, "FROM destinations WHERE id = $1"), params![id])
 }
 
 /// Locks a destination that the caller may see, until the commit.
