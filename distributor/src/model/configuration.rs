@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use api_common::checks::{ITEMS_MAX, check_texts, hash_of, is_short};
+use distributor_api::ENDPOINTS_MAX;
 use distributor_api::destination::{ConfigurationChange, Protocol};
-use distributor_api::options::ENDPOINTS_MAX;
 use distributor_api::subscription::Format;
 use distributor_api::{Creator, TEXT_MAX};
 use error::{Error, Result};

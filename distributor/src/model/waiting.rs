@@ -4,7 +4,7 @@ use clock::Timestamp;
 use distributor_api::DeliveryId;
 use distributor_api::destination::DestinationStatus;
 use distributor_api::distribution::DeliveryStatus;
-use distributor_api::message::{Waiting, WaitingReason};
+use distributor_api::waiting::{Waiting, WaitingReason};
 use jobs::{JobState, ON_HOLD};
 use serde::Deserialize;
 

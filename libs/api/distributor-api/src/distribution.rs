@@ -5,9 +5,9 @@ use clock::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::message::Waiting;
 use crate::schema::Date;
 use crate::values::{BatchId, DeliveryId, DistributionId, LIMIT_DEFAULT, LIMIT_MAX, Priority};
+use crate::waiting::Waiting;
 
 /// The longest period of the statistics, in hours. Attempts are kept for that long.
 pub const HOURS_MAX: u32 = 30 * 24;

@@ -27,8 +27,9 @@ pub mod submission;
 pub mod subscription;
 pub mod tenant;
 mod values;
+pub mod waiting;
 
 pub use self::values::{
-    BatchId, Creator, DeliveryId, DestinationId, DistributionId, LABEL_MAX, LIMIT_DEFAULT, LIMIT_MAX, Priority,
-    TEXT_MAX,
+    BatchId, Creator, DeliveryId, DestinationId, DistributionId, ENDPOINTS_MAX, LABEL_MAX, LIMIT_DEFAULT, LIMIT_MAX,
+    Priority, TEXT_MAX,
 };

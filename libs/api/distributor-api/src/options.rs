@@ -14,8 +14,6 @@ use crate::schema::{FieldMapping, MaskedFields};
 pub const REQUESTS: RangeInclusive<u32> = 1..=100_000;
 /// The range of a rate limit's `window_seconds`.
 pub const WINDOW_SEC: RangeInclusive<u32> = 1..=86_400;
-/// Most `endpoints` beside a destination's `endpoint`.
-pub const ENDPOINTS_MAX: usize = 9;
 /// Longest `client_certificate` or `client_key`, in characters.
 pub const PEM_MAX: usize = 32 * 1024;
 

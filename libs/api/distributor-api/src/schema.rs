@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use api_common::checks::{ITEMS_MAX, NAME_MAX};
 use schemars::JsonSchema;
 
-use crate::options::ENDPOINTS_MAX;
+use crate::values::ENDPOINTS_MAX;
 use crate::values::TEXT_MAX;
 
 #[derive(JsonSchema)]

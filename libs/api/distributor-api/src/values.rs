@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 pub const TEXT_MAX: usize = 2_048;
 /// Longest `data_type` and `tenant_id`, in characters.
 pub const LABEL_MAX: usize = 50;
+/// Most `endpoints` beside a destination's `endpoint`.
+pub const ENDPOINTS_MAX: usize = 9;
 /// Most rows in a page of a list.
 pub const LIMIT_MAX: i64 = 1_000;
 /// Rows in a page if the request has no `limit`.
