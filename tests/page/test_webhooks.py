@@ -199,8 +199,10 @@ def test_messages_are_filtered_paged_found_and_sent_again(page: Page, system: Sy
     chosen = register(system, "grocer", f"{shop.url}/204")
     submit(system, "grocer", {"reference": "<b>first</b>", "total": LONG_NUMBER})
     submit(system, "grocer", *[{"reference": f"G-{number}"} for number in range(29)])
-    page.goto(f"{system.lb}/dashboard#webhooks?destination_id={chosen}&status=success")
-    assert wait_for(lambda: len(shop.accepted) == 30, WAIT_SEC)
+    # The second page begins where the first one ended, so all messages must have their status before that is loaded.
+    query = f"destination_id={chosen}&status=success"
+    assert wait_for(lambda: len(system.call("GET", f"{API}/messages?{query}")["messages"]) == 30, WAIT_SEC)
+    page.goto(f"{system.lb}/dashboard#webhooks?{query}")
     rows = page.get_by_test_id("message")
     expect(rows).to_have_count(25)
     button(page, "Older").click()
