@@ -75,7 +75,7 @@ pub(crate) struct Attempt {
     sent: Option<Exchange>,
     /// The destination's own settings kept the message from being sent. That counts against its health.
     is_misconfigured: bool,
-    /// The recipients of a mail whom later attempts leave out. None if that has not changed.
+    /// The recipients that have the mail, so later attempts skip them. None if that has not changed.
     reached: Option<Vec<String>>,
     /// Warnings for its destination.
     diagnostics: Diagnostics,

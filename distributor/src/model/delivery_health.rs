@@ -87,7 +87,7 @@ impl HealthRow {
         match (self.reported_as, self.failing_since) {
             (Some(Reported::Disabled), _) if is_inactive => (self.reported_as, None),
             _ if is_inactive => (Some(Reported::Disabled), Some(Change::Disabled)),
-            // Whoever switched it on knows of its failures, and waits for the recovery.
+            // Its failures are known when it is switched on again, so only its recovery is reported.
             (Some(Reported::Disabled), since) => (since.map(|_| Reported::Failing), None),
             (Some(Reported::Failing), None) => (None, Some(Change::Recovered)),
             (None, Some(since)) if since <= failing_by && self.failed_attempts >= FAILURES_MIN => {

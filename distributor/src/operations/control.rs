@@ -104,7 +104,7 @@ fn replay(cx: &mut Context<'_>, owner: &TenantId, failed: &[FailedDelivery]) -> 
 /// Sends a distribution of the type `test` to one destination.
 pub(crate) fn send_test(cx: &mut Context<'_>, caller: &Caller, id: &DestinationId) -> Result<DistributionId> {
     let destination = destinations::lock(cx.tx, caller, id)?;
-    // Whoever tests wants to know whether the receiver works now, and not after the pause of an earlier failure.
+    // A test shows whether the receiver works now, so it does not wait for the pause after an earlier failure.
     jobs::queue::resume(cx.tx, id, cx.now)?;
     let event = Event::new(
         "test",

@@ -1,4 +1,4 @@
-//! Mail to several recipients, of whom the server may reject some.
+//! Mail to several recipients. The server may reject some of them.
 //!
 //! The others get the mail at once. The delivery remembers them, so that retries and replays go only to the rest.
 

@@ -115,7 +115,7 @@ impl Outbound {
         Self::with_tls(Arc::clone(&self.rules), tls)
     }
 
-    /// Whom this client trusts, for protocols that start TLS on a connection from [`Self::connect`].
+    /// This client's TLS configuration, for protocols that start TLS on a connection from [`Self::connect`].
     #[must_use]
     pub fn tls(&self) -> &Arc<ClientConfig> {
         &self.tls
