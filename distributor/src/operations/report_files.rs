@@ -1,6 +1,5 @@
 //! Accepts a finished file as a report, once per idempotency key.
 
-use distributor_api::audit::{AuditAction, AuditDetails};
 use distributor_api::report_file::ReportFile;
 use distributor_api::subscription::{Channel, ReportType};
 use error::{Error, Result};
@@ -8,7 +7,7 @@ use error::{Error, Result};
 use super::completion::refresh;
 use super::context::Context;
 use super::routing::{Router, route_to_subscription};
-use super::submit::Submitted;
+use super::submit::{self, Submitted};
 use crate::model::caller::Caller;
 use crate::model::distribution::NewDistribution;
 use crate::model::event::Event;
@@ -18,7 +17,6 @@ use crate::model::rule::Routing;
 use crate::model::stored::{new_id, payload_json};
 use crate::model::submission::{Idempotency, receivers};
 use crate::model::subscription::StoredSubscription;
-use crate::store::audit::Resource;
 use crate::store::{distributions, report_files, subscriptions};
 
 pub(crate) fn submit(
@@ -71,16 +69,7 @@ pub(crate) fn submit(
     if destinations == 0 && is_streamed {
         refresh(cx, &id)?;
     }
-    let details = AuditDetails::Submission {
-        data_type: kind.to_owned(),
-        destinations,
-    };
-    cx.audit(owner, AuditAction::Submit, Resource::Distribution(&id), details)?;
-    Ok(Submitted {
-        id,
-        deliveries: destinations,
-        is_new: true,
-    })
+    submit::accept(cx, owner, id, kind, destinations)
 }
 
 fn active(cx: &mut Context<'_>, caller: &Caller, name: &str) -> Result<StoredSubscription> {

@@ -1,5 +1,6 @@
 //! Accepts validated submissions and batches, once per idempotency key.
 
+use api_common::TenantId;
 use std::time::Duration;
 
 use distributor_api::audit::{AuditAction, AuditDetails};
@@ -176,8 +177,19 @@ fn store(
     }
     let id = distributions::insert(cx.tx, cx.vault, distribution, &routing.receivers, cx.now)?;
     let destinations = routing.receivers.len();
+    accept(cx, owner, id, &submission.data_type, destinations)
+}
+
+/// Adds a new distribution to the audit log, and returns the result of its submission.
+pub(super) fn accept(
+    cx: &mut Context<'_>,
+    owner: &TenantId,
+    id: DistributionId,
+    data_type: &str,
+    destinations: usize,
+) -> Result<Submitted> {
     let details = AuditDetails::Submission {
-        data_type: submission.data_type.clone(),
+        data_type: data_type.to_owned(),
         destinations,
     };
     cx.audit(owner, AuditAction::Submit, Resource::Distribution(&id), details)?;
