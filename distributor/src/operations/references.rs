@@ -1,7 +1,7 @@
 //! The rules and subscriptions that name a destination: they follow its new name, and keep it from being deleted.
 //!
-//! Whoever stores a name locks its destination first, with [`lock_named`]. So a rename or a deletion, which holds the same
-//! lock, either sees the new reference or makes it fail.
+//! An operation that stores a name locks its destination first, with [`lock_named`]. So a rename or a deletion, which
+//! holds the same lock, either sees the new reference or makes it fail.
 
 use std::collections::BTreeSet;
 
