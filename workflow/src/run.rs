@@ -19,11 +19,11 @@ use crate::config::{self, Config};
 use crate::engine::Engine;
 use crate::key_file;
 use crate::metrics::WorkflowMetrics;
-use crate::model::size::{DOCUMENT_MAX, INPUT_MAX};
 use crate::retention::WorkflowRetention;
 use crate::sealed_jobs::SealedJobs;
 use crate::store::MIGRATIONS;
 use crate::worker::Worker;
+use workflow_document::size::{DOCUMENT_MAX, INPUT_MAX};
 
 /// Largest body: a document with its input, and room for the rest.
 const BODY_MAX_BYTES: usize = DOCUMENT_MAX + INPUT_MAX + 64 * 1024;

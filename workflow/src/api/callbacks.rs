@@ -8,7 +8,7 @@ use workflow_api::events::{Callback, CallbackReceipt, CallbackStatus, ReceiptSta
 use super::app::{AppState, JsonResult, no_workflow};
 use crate::engine::transition::LockedWorkflow;
 use crate::model::event::{CallResult, Event, JobKey, Purpose};
-use crate::model::size::{INPUT_MAX, check_size};
+use workflow_document::size::{INPUT_MAX, check_size};
 
 /// Receives a callback. The secret token in the URL authenticates the service.
 pub(super) async fn receive(

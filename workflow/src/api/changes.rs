@@ -16,9 +16,9 @@ use super::app::{App, AppState, JsonResult, Owner, no_workflow, reject_ignored_l
 use super::workflows::load;
 use crate::engine::chains;
 use crate::engine::transition::LockedWorkflow;
-use crate::model::definition::{Definition, Kind};
 use crate::model::event::Event;
-use crate::model::size::{INPUT_MAX, check_size};
+use workflow_document::definition::{Definition, Kind};
+use workflow_document::size::{INPUT_MAX, check_size};
 
 pub(super) async fn cancel(
     app: AppState,

@@ -8,8 +8,8 @@ use workflow_api::{DefinitionId, DefinitionStatus};
 
 use super::app::{AppState, JsonResult, Owner};
 use crate::engine::definitions;
-use crate::model::definition::Definition;
 use crate::store;
+use workflow_document::definition::Definition;
 
 pub(super) async fn add(
     app: AppState,

@@ -21,11 +21,11 @@ use workflow_api::{StatusFilter, StepId, StepStatus, WorkflowId, WorkflowStatus}
 
 use super::app::{App, AppState, JsonResult, Owner, no_workflow, reject_ignored_limits};
 use crate::engine::{self, Engine};
-use crate::model::definition::Definition;
 use crate::model::start_request::StartRequest;
 use crate::model::state::StepState;
 use crate::store;
 use crate::store::workflows::WorkflowRow;
+use workflow_document::definition::Definition;
 
 /// Most characters of a value that a warning quotes.
 const QUOTED_MAX: usize = 100;

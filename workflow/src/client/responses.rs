@@ -13,8 +13,8 @@ use text::TextError;
 
 use crate::model::attempt::AttemptResult;
 use crate::model::event::Purpose;
-use crate::model::size::check_size;
 use crate::model::state::WARNINGS_MAX;
+use workflow_document::size::check_size;
 
 /// Longest result of a step, in bytes.
 const RESULT_MAX: usize = 256 * 1024;

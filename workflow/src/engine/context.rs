@@ -9,9 +9,9 @@ use error::Result;
 use lru::LruCache;
 
 use crate::metrics::WorkflowMetrics;
-use crate::model::definition::Definition;
 use crate::model::services::ConfiguredServices;
 use crate::store;
+use workflow_document::definition::Definition;
 
 /// Capacity of the cache of parsed documents.
 const CACHE_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();

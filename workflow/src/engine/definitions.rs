@@ -12,9 +12,9 @@ use expr::Json;
 use workflow_api::{DefinitionId, DefinitionStatus};
 
 use super::context::Engine;
-use crate::model::definition::Definition;
 use crate::store;
 use crate::store::definitions::VersionRow;
+use workflow_document::definition::Definition;
 
 /// Stores a version, and returns it if it existed already. Another document under the same version is a conflict.
 pub(crate) fn add(

@@ -9,11 +9,11 @@ use workflow_api::events::Notification;
 use workflow_api::{StepStatus, WorkflowStatus};
 
 use super::events;
-use crate::model::definition::{Definition, Kind};
 use crate::model::external::{ExternalEvent, end_event_name};
 use crate::model::state::State;
 use crate::store::queue::{NotifyTask, Task};
 use crate::store::workflows::WorkflowRow;
+use workflow_document::definition::{Definition, Kind};
 
 /// The parts of a workflow's state whose change is reported.
 pub(super) struct Snapshot {

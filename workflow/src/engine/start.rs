@@ -15,13 +15,13 @@ use super::chains::Link;
 use super::context::Engine;
 use super::definitions;
 use super::transition::LockedWorkflow;
-use crate::model::definition::Definition;
 use crate::model::event::Event;
 use crate::model::start_request::{StartPlan, StartRequest, Target};
 use crate::model::state::State;
 use crate::store;
 use crate::store::queue::StartTask;
 use crate::store::workflows::{self, WorkflowRow};
+use workflow_document::definition::Definition;
 
 /// Starts the workflow of a request. The flag is false if it was started earlier under the same key.
 ///

@@ -18,12 +18,12 @@ use super::events;
 use super::notify::{Snapshot, notify};
 use crate::model::apply::apply;
 use crate::model::attempt::KEY_LIFETIME;
-use crate::model::definition::Definition;
 use crate::model::event::{Command, Event, JobKey};
 use crate::model::log::Line;
 use crate::store::events::NewWait;
 use crate::store::queue::{CallTask, Task, TimerTask};
 use crate::store::workflows::{self, NewLogEntry, WorkflowRow};
+use workflow_document::definition::Definition;
 
 /// A workflow whose row this transaction has locked or inserted.
 #[derive(Debug)]

@@ -5,11 +5,11 @@ use error::{Error, Result};
 use expr::Json;
 use workflow_api::{StepStatus, WorkflowStatus};
 
-use super::definition::{CallStep, Definition, Kind};
 use super::event::{CallResult, Command, Event, JobKey, Purpose};
 use super::machine::Machine;
 use super::race::needed_steps;
 use super::state::State;
+use workflow_document::definition::{CallStep, Definition, Kind};
 
 /// Applies an event.
 ///

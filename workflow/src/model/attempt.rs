@@ -9,11 +9,11 @@ use clock::Timestamp;
 use expr::Json;
 use workflow_api::WorkflowStatus;
 
-use super::definition::{Definition, Kind, Until};
 use super::evaluate::warning_text;
 use super::event::{CallPlan, CallResult, Event, Purpose};
 use super::race::needed_steps;
 use super::state::State;
+use workflow_document::definition::{Definition, Kind, Until};
 
 /// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
 pub(crate) const KEY_LIFETIME: Duration = Duration::from_hours(24);

@@ -7,7 +7,7 @@ use expr::Json;
 use serde::{Deserialize, Serialize};
 use workflow_api::{ServiceName, WorkflowId};
 
-use super::definition::Definition;
+use workflow_document::definition::Definition;
 
 /// Something that happened to a workflow.
 #[derive(Debug, Clone, PartialEq)]

@@ -5,10 +5,8 @@ use error::{Error, Result};
 use expr::Json;
 use workflow_api::{EventId, WorkflowStatus};
 
-use super::size::{INPUT_MAX, check_size};
-
-/// The names of the events with which workflows end begin with this.
-pub(crate) const END_PREFIX: &str = "workflow_";
+use workflow_api::events::END_PREFIX;
+use workflow_document::size::{INPUT_MAX, check_size};
 
 /// The name of the event with which a workflow ends.
 pub(crate) fn end_event_name(status: WorkflowStatus) -> String {

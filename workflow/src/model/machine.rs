@@ -4,9 +4,9 @@ use clock::Timestamp;
 use expr::{Json, Values};
 use workflow_api::{StepStatus, WorkflowStatus};
 
-use super::definition::{Definition, Kind};
 use super::event::{Command, JobKey, Purpose};
 use super::state::State;
+use workflow_document::definition::{Definition, Kind};
 
 /// Largest total size of a workflow's results, in bytes.
 const RESULTS_MAX: usize = 1024 * 1024;

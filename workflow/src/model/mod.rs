@@ -4,24 +4,20 @@
 //! timers to set. The engine executes the commands. After each attempt of a call, [`decide`](attempt::decide) says whether
 //! there is another one, and which events to apply to the workflow.
 //!
-//! - `definition`: checked documents; `parse`: reads them; `graph`: the order of their steps
 //! - `state`: the state of a workflow and its steps; `event`: events and commands; `log`: how events are recorded
 //! - `apply`: the transition function; `machine`: its basic changes; `start`: how steps start; `undo`: compensation
 //! - `race`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
-//! - `evaluate`: the errors and warnings of expressions; `size`: the limits of JSON
+//! - `evaluate`: the errors and warnings of expressions
 //! - `attempt`: when a call is retried
 //! - `start_request`, `external`, `services`: what requests may contain; `statistics`: figures about past runs
 
 pub(crate) mod apply;
 pub(crate) mod attempt;
-pub(crate) mod definition;
 mod evaluate;
 pub(crate) mod event;
 pub(crate) mod external;
-mod graph;
 pub(crate) mod log;
 mod machine;
-mod parse;
 mod race;
 #[cfg(test)]
 mod random;
@@ -29,7 +25,6 @@ mod retry;
 #[cfg(test)]
 mod scenarios;
 pub(crate) mod services;
-pub(crate) mod size;
 mod start;
 pub(crate) mod start_request;
 pub(crate) mod state;

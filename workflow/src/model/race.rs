@@ -5,10 +5,10 @@
 
 use workflow_api::StepStatus;
 
-use super::definition::{Definition, Kind};
 use super::event::{Command, JobKey, Purpose};
 use super::machine::Machine;
 use super::state::State;
+use workflow_document::definition::{Definition, Kind};
 
 /// For each step, whether the workflow needs it: no step depends on it, or one that is needed and is not a join that has started.
 pub(super) fn needed_steps(definition: &Definition, state: &State) -> Vec<bool> {

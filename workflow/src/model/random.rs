@@ -13,9 +13,9 @@ use workflow_api::{StepStatus, WorkflowStatus};
 
 use super::apply::apply;
 use super::attempt::{AttemptResult, History, NextAttempt, decide};
-use super::definition::Definition;
 use super::event::{CallPlan, Command, Event, JobKey, Purpose};
 use super::state::State;
+use workflow_document::definition::Definition;
 
 /// A sequence of random choices. Once it is used up, everything succeeds.
 struct Tape<'a>(std::slice::Iter<'a, u8>);

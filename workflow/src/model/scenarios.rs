@@ -9,9 +9,9 @@ use workflow_api::{StepStatus, WorkflowStatus};
 
 use super::apply::apply;
 use super::attempt::{AttemptResult, History, NextAttempt, decide};
-use super::definition::Definition;
 use super::event::{CallPlan, CallResult, Command, Event, JobKey, Purpose};
 use super::state::{State, StepState};
+use workflow_document::definition::Definition;
 
 struct Run {
     definition: Definition,

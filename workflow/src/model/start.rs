@@ -8,11 +8,11 @@ use expr::{Template, Values};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use workflow_api::StepStatus;
 
-use super::definition::{Call, CallStep, Kind, Time};
 use super::evaluate::StepError;
 use super::event::{CallPlan, Command, JobKey, Purpose, Request};
 use super::machine::Machine;
-use super::size::{check_size, memory_bytes};
+use workflow_document::definition::{Call, CallStep, Kind, Time};
+use workflow_document::size::{check_size, memory_bytes};
 
 /// The characters to percent-encode in a path value: all but the unreserved ones.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');

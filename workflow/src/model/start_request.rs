@@ -10,8 +10,8 @@ use workflow_api::DefinitionId;
 use workflow_api::document::field_names;
 use workflow_api::workflows::NamedStart;
 
-use super::definition::Definition;
-use super::size::{INPUT_MAX, check_size};
+use workflow_document::definition::Definition;
+use workflow_document::size::{INPUT_MAX, check_size};
 
 /// A workflow that is about to start. For a trigger it is stored with the job.
 #[derive(Debug, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use expr::{Json, Values};
 use serde::{Deserialize, Serialize};
 use workflow_api::{StepStatus, WorkflowId, WorkflowStatus};
 
-use super::definition::Definition;
+use workflow_document::definition::Definition;
 
 /// Most warnings that are kept for one run of a step.
 pub(crate) const WARNINGS_MAX: usize = 5;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use workflow_api::{StepStatus, WorkflowStatus};
 
-use super::definition::Compensation;
 use super::evaluate::StepError;
 use super::event::{CallPlan, CallResult, Command, JobKey, Purpose};
 use super::machine::Machine;
 use super::state::StepState;
+use workflow_document::definition::Compensation;
 
 /// Attempts of an undo before a person has to decide.
 const ATTEMPTS: u32 = 10;

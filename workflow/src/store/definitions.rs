@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use workflow_api::definitions::DefinitionVersion;
 use workflow_api::{DefinitionId, DefinitionStatus};
 
-use crate::model::definition::Definition;
+use workflow_document::definition::Definition;
 
 /// Most versions that are listed.
 const LIST_MAX: usize = 1_000;

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{DefinitionId, EventId, LINE_PATTERN, StepId, WorkflowId};
 use crate::status::WorkflowStatus;
 
+/// The names of the events with which workflows end begin with this.
+pub const END_PREFIX: &str = "workflow_";
+
 /// An event. A webhook message of the distributor is one too: its `type` is the name.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[schemars(rename = "Event", extend("examples" = [{"event": "paid"}]))]

@@ -9,8 +9,8 @@ use workflow_api::{WorkflowStatus, document};
 use super::expressions::{check_event_input, compile_condition, fixed_text};
 use super::fields::{Fields, quoted};
 use super::names::check_part;
-use crate::model::definition::Trigger;
-use crate::model::external::END_PREFIX;
+use crate::definition::Trigger;
+use workflow_api::events::END_PREFIX;
 
 /// The endings of the names of the gateway's events about deliveries.
 const DELIVERY_EVENTS: [&str; 7] = [

@@ -15,7 +15,7 @@ use super::fields::{Fields, quoted};
 use super::names::check_part;
 use super::outline::{Outline, TIMEOUT_DEFAULT};
 use super::{action, events};
-use crate::model::definition::{Call, CallStep, Compensation, Kind, Source, Step, Time, Until};
+use crate::definition::{Call, CallStep, Compensation, Kind, Source, Step, Time, Until};
 
 /// The default timeout of one attempt.
 const ATTEMPT_TIMEOUT_DEFAULT: Duration = Duration::from_mins(1);

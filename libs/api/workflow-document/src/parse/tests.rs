@@ -5,7 +5,7 @@ use workflow_api::document::{CommonFields, Document, StepType, field_names};
 
 use super::fields::duration;
 use super::*;
-use crate::model::definition::Kind;
+use crate::definition::Kind;
 
 #[expect(clippy::needless_pass_by_value, reason = "shorter tests")]
 fn merged(mut object: Value, extra: Value) -> Value {
@@ -384,9 +384,9 @@ fn other_mistakes_are_warnings() {
 #[test]
 fn correct_documents_have_no_warning() {
     let examples = [
-        include_str!("../../../examples/heavy-parcel.json"),
-        include_str!("../../../examples/paid-delivery.json"),
-        include_str!("../../../examples/two-legs.json"),
+        include_str!("../../../../../workflow/examples/heavy-parcel.json"),
+        include_str!("../../../../../workflow/examples/paid-delivery.json"),
+        include_str!("../../../../../workflow/examples/two-legs.json"),
     ];
     let steps = [
         json!({ "action": "delete" }),

@@ -7,7 +7,7 @@ use workflow_api::DefinitionStatus;
 use workflow_api::document::{CommonFields, Document, StepType, field_names};
 
 use super::fields::Fields;
-use crate::model::definition::Source;
+use crate::definition::Source;
 
 /// Without one of these fields a step starts too early, accepts too much, or is not undone. So a misspelling is rejected.
 const GUARDS: &[&str] = &[

@@ -10,7 +10,7 @@ use api_common::nearest;
 use error::{Error, Result};
 use expr::Json;
 
-use crate::model::definition::Source;
+use crate::definition::Source;
 
 /// Longest time that a document may ask for.
 const TIME_MAX_MS: f64 = 366.0 * 86_400_000.0;

@@ -4,16 +4,16 @@ use error::{Error, Result};
 use expr::Json;
 
 /// Longest input of a workflow, and longest data of an event, a decision or a callback, in bytes.
-pub(crate) const INPUT_MAX: usize = 256 * 1024;
+pub const INPUT_MAX: usize = 256 * 1024;
 /// Longest document, in bytes.
-pub(crate) const DOCUMENT_MAX: usize = 256 * 1024;
+pub const DOCUMENT_MAX: usize = 256 * 1024;
 /// How deep JSON may be nested. Inside a workflow's state, deeper JSON could be stored but not parsed again.
 const DEPTH_MAX: usize = 64;
 /// What one value takes in memory beside its text, roughly, in bytes.
 const VALUE_BYTES: usize = 48;
 
 /// Checks the nesting depth of JSON, and its length with every digit of its numbers.
-pub(crate) fn check_size(field: &str, json: &Json, max_bytes: usize) -> Result<()> {
+pub fn check_size(field: &str, json: &Json, max_bytes: usize) -> Result<()> {
     if json.depth() > DEPTH_MAX {
         return Err(Error::invalid(
             field,
@@ -27,7 +27,7 @@ pub(crate) fn check_size(field: &str, json: &Json, max_bytes: usize) -> Result<(
 }
 
 /// Estimates the memory that JSON takes.
-pub(super) fn memory_bytes(json: &Json) -> usize {
+pub fn memory_bytes(json: &Json) -> usize {
     VALUE_BYTES
         + match json {
             Json::Null | Json::Bool(_) => 0,

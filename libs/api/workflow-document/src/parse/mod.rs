@@ -32,12 +32,12 @@ use super::size::{DOCUMENT_MAX, check_size};
 
 impl Definition {
     /// Reads a document that is to be stored as a definition, also one inside `{"workflow": …}`.
-    pub(crate) fn new(document: &Json) -> Result<Self> {
+    pub fn new(document: &Json) -> Result<Self> {
         parse(document, Source::Definition)
     }
 
     /// Reads the document in a request to start a workflow.
-    pub(crate) fn inline(document: &Json) -> Result<Self> {
+    pub fn inline(document: &Json) -> Result<Self> {
         parse(document, Source::Inline)
     }
 
@@ -45,7 +45,7 @@ impl Definition {
     ///
     /// # Errors
     /// No release would have stored it.
-    pub(crate) fn stored(document: &Json) -> Result<Self> {
+    pub fn stored(document: &Json) -> Result<Self> {
         parse(document, Source::Stored)
     }
 }

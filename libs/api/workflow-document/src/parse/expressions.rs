@@ -7,7 +7,7 @@ use workflow_api::document::StepType;
 
 use super::fields::{Fields, quoted, suggestion};
 use super::outline::Outline;
-use crate::model::definition::Source;
+use crate::definition::Source;
 
 /// The fields of `steps.ID`, of the result of a human task, and of the input that a trigger gives.
 const OF_STEP: &[&str] = &["result", "output", "status"];

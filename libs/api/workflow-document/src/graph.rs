@@ -2,20 +2,20 @@
 
 /// Steps without a dependency cycle, by index.
 #[derive(Debug)]
-pub(super) struct Graph {
+pub(crate) struct Graph {
     /// All steps, each after those that it depends on.
-    pub(super) sorted: Vec<usize>,
+    pub(crate) sorted: Vec<usize>,
     /// For each step, whether each other step is its ancestor.
     ancestors: Vec<Vec<bool>>,
 }
 
 /// A step that is in a dependency cycle or depends on one.
 #[derive(Debug)]
-pub(super) struct Cycle(pub(super) usize);
+pub(crate) struct Cycle(pub(super) usize);
 
 impl Graph {
     /// Sorts steps, given the steps that each one depends on.
-    pub(super) fn new(depends_on: &[Vec<usize>]) -> Result<Self, Cycle> {
+    pub(crate) fn new(depends_on: &[Vec<usize>]) -> Result<Self, Cycle> {
         let count = depends_on.len();
         let mut graph = Self {
             sorted: Vec::with_capacity(count),
@@ -40,7 +40,7 @@ impl Graph {
     }
 
     /// Whether `step` depends on `other`, directly or through other steps.
-    pub(super) fn depends(&self, step: usize, other: usize) -> bool {
+    pub(crate) fn depends(&self, step: usize, other: usize) -> bool {
         self.ancestors[step][other]
     }
 }

@@ -9,17 +9,17 @@ use workflow_api::{DefinitionId, ServiceName, StepId};
 
 /// A workflow.
 #[derive(Debug)]
-pub(crate) struct Definition {
-    pub(crate) id: DefinitionId,
-    pub(crate) version: String,
+pub struct Definition {
+    pub id: DefinitionId,
+    pub version: String,
     /// The workflow fails after running for this long.
-    pub(crate) timeout: Duration,
-    pub(crate) steps: Vec<Step>,
+    pub timeout: Duration,
+    pub steps: Vec<Step>,
     /// The indexes of all steps, each after those that it depends on.
-    pub(crate) sorted: Vec<usize>,
-    pub(crate) trigger: Option<Trigger>,
+    pub sorted: Vec<usize>,
+    pub trigger: Option<Trigger>,
     /// Probable mistakes in the document.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// Where a document comes from.
@@ -35,30 +35,30 @@ pub(crate) enum Source {
 
 /// The event that starts a workflow, which becomes its input.
 #[derive(Debug)]
-pub(crate) struct Trigger {
-    pub(crate) event: String,
-    pub(crate) condition: Option<Condition>,
+pub struct Trigger {
+    pub event: String,
+    pub condition: Option<Condition>,
 }
 
 /// A step.
 #[derive(Debug)]
-pub(crate) struct Step {
-    pub(crate) id: StepId,
+pub struct Step {
+    pub id: StepId,
     /// The indexes of the steps that it depends on.
-    pub(crate) depends_on: Vec<usize>,
+    pub depends_on: Vec<usize>,
     /// Whether the step starts after its first dependency completes, and does not wait for all.
-    pub(crate) joins_any: bool,
-    pub(crate) condition: Option<Condition>,
-    pub(crate) kind: Kind,
+    pub joins_any: bool,
+    pub condition: Option<Condition>,
+    pub kind: Kind,
     /// The step fails if this does not hold for its result.
-    pub(crate) expect: Option<Condition>,
+    pub expect: Option<Condition>,
     /// Whether the workflow continues if this step fails.
-    pub(crate) may_fail: bool,
+    pub may_fail: bool,
 }
 
 /// What a step does.
 #[derive(Debug)]
-pub(crate) enum Kind {
+pub enum Kind {
     Call(Box<CallStep>),
     /// Waits for a time.
     Wait(Time),
@@ -77,7 +77,7 @@ pub(crate) enum Kind {
 }
 
 #[derive(Debug)]
-pub(crate) enum Time {
+pub enum Time {
     After(Duration),
     /// RFC 3339
     At {
@@ -89,52 +89,52 @@ pub(crate) enum Time {
 
 /// A call, and how its response is handled.
 #[derive(Debug)]
-pub(crate) struct CallStep {
-    pub(crate) call: Call,
-    pub(crate) until: Option<Until>,
-    pub(crate) compensate: Option<Compensation>,
+pub struct CallStep {
+    pub call: Call,
+    pub until: Option<Until>,
+    pub compensate: Option<Compensation>,
 }
 
 /// How to call a service.
 #[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) service: ServiceName,
-    pub(crate) method: String,
-    pub(crate) path: Template,
-    pub(crate) parameters: Option<Template>,
+pub struct Call {
+    pub service: ServiceName,
+    pub method: String,
+    pub path: Template,
+    pub parameters: Option<Template>,
     /// The timeout of one attempt.
-    pub(crate) timeout: Duration,
-    pub(crate) attempts: u32,
+    pub timeout: Duration,
+    pub attempts: u32,
     /// Whether retries use a fixed pause instead of exponential backoff.
-    pub(crate) has_fixed_pause: bool,
+    pub has_fixed_pause: bool,
     /// Whether the service may answer 202 and report the result later by callback.
-    pub(crate) calls_back: bool,
+    pub calls_back: bool,
 }
 
 /// Polling: the call is repeated until the condition holds.
 #[derive(Debug)]
-pub(crate) struct Until {
-    pub(crate) condition: Condition,
-    pub(crate) every: Duration,
-    pub(crate) within: Duration,
+pub struct Until {
+    pub condition: Condition,
+    pub every: Duration,
+    pub within: Duration,
 }
 
 /// How a step is undone.
 #[derive(Debug)]
-pub(crate) struct Compensation {
-    pub(crate) call: Call,
+pub struct Compensation {
+    pub call: Call,
     /// If it does not hold, there is nothing to undo.
-    pub(crate) condition: Option<Condition>,
+    pub condition: Option<Condition>,
 }
 
 impl Kind {
     /// Whether the step only waits: for a time, an event, a person or a polled condition.
-    pub(crate) fn is_wait(&self) -> bool {
+    pub fn is_wait(&self) -> bool {
         !matches!(self, Self::Call(work) if work.until.is_none())
     }
 
     /// The call that undoes the step's effect.
-    pub(crate) fn compensation(&self) -> Option<&Compensation> {
+    pub fn compensation(&self) -> Option<&Compensation> {
         match self {
             Self::Call(work) => work.compensate.as_ref(),
             _ => None,
@@ -144,7 +144,7 @@ impl Kind {
 
 impl Definition {
     /// Warnings about the fixed times that a workflow cannot wait for if it starts at `now`.
-    pub(crate) fn time_warnings(&self, now: Timestamp) -> impl Iterator<Item = String> {
+    pub fn time_warnings(&self, now: Timestamp) -> impl Iterator<Item = String> {
         self.steps.iter().enumerate().filter_map(move |(number, step)| {
             let Kind::Wait(Time::At { fixed: Some(at), .. }) = &step.kind else {
                 return None;
@@ -162,12 +162,12 @@ impl Definition {
     }
 
     /// The index of the step with this id.
-    pub(crate) fn step(&self, id: &str) -> Option<usize> {
+    pub fn step(&self, id: &str) -> Option<usize> {
         self.steps.iter().position(|step| step.id.as_str() == id)
     }
 
     /// The services that it calls.
-    pub(crate) fn services(&self) -> impl Iterator<Item = &ServiceName> {
+    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
         self.steps
             .iter()
             .flat_map(|step| match &step.kind {

@@ -8,7 +8,7 @@ use workflow_api::document::{STEP_ID_MAX, STEPS_MAX, StepType};
 
 use super::fields::{Fields, quoted, suggestion};
 use super::names::check_step;
-use crate::model::graph::{Cycle, Graph};
+use crate::graph::{Cycle, Graph};
 
 /// The default timeout of a workflow, and of a wait for an event or a person.
 pub(super) const TIMEOUT_DEFAULT: Duration = Duration::from_hours(30 * 24);
