@@ -4,6 +4,8 @@
     reason = "doc comments become the API's descriptions, and some names say it all"
 )]
 
+use std::fmt;
+
 use clock::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -86,7 +88,40 @@ pub struct ErrorDetails {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub issue: Option<String>,
+    /// All mistakes, if a workflow document or its input was rejected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<Finding>,
 }
+
+/// An error or a warning about one place in a document.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Finding {
+    /// The path of the field.
+    pub field: String,
+    /// The id of the step that the field belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub step: Option<String>,
+    /// What is wrong. It names field and step too.
+    pub message: String,
+    /// The line in the text, from 1. Null if the text was not part of the request.
+    pub line: Option<u32>,
+    /// The character in the line, from 1.
+    pub column: Option<u32>,
+}
+
+/// All mistakes in a request. As the cause of an [`error::Error`], they become [`ErrorDetails::errors`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mistakes(pub Vec<Finding>);
+
+impl fmt::Display for Mistakes {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let messages: Vec<&str> = self.0.iter().map(|finding| finding.message.as_str()).collect();
+        formatter.write_str(&messages.join("; "))
+    }
+}
+
+impl std::error::Error for Mistakes {}
 
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -12,7 +12,9 @@ mod macros;
 pub mod object;
 mod suggest;
 
-pub use errors::{CodedError, CodedErrorBody, ErrorBody, ErrorCode, ErrorDetails, NoFields, UnknownOutcome};
+pub use errors::{
+    CodedError, CodedErrorBody, ErrorBody, ErrorCode, ErrorDetails, Finding, Mistakes, NoFields, UnknownOutcome,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub use suggest::{field_names, nearest};

@@ -1,6 +1,6 @@
 //! Error responses.
 
-use api_common::{CodedError, ErrorBody, ErrorCode, ErrorDetails, UnknownOutcome};
+use api_common::{CodedError, ErrorBody, ErrorCode, ErrorDetails, Finding, Mistakes, UnknownOutcome};
 use axum::response::{IntoResponse, Response};
 use error::{Error, ErrorKind, Outcome};
 use http::header::{HeaderName, HeaderValue, RETRY_AFTER};
@@ -27,6 +27,7 @@ struct Parts {
     field: Option<String>,
     /// The detail without the name of the field.
     issue: Option<String>,
+    errors: Vec<Finding>,
     /// Set if the status does not determine it.
     code: Option<ErrorCode>,
     outcome: Outcome,
@@ -188,6 +189,7 @@ impl ApiError {
             details: ErrorDetails {
                 field: field.clone(),
                 issue: field.as_ref().map(|_| issue.as_ref().unwrap_or(&self.detail).clone()),
+                errors: self.parts.errors.clone(),
             },
             outcome: self.unknown_outcome(),
             warnings: warnings.clone(),
@@ -238,6 +240,9 @@ impl From<Error> for ApiError {
         };
         response.parts.field = error.field().map(str::to_owned);
         response.parts.issue = Some(error.issue().to_owned());
+        if let Some(Mistakes(errors)) = error.cause_as::<Mistakes>() {
+            response.parts.errors.clone_from(errors);
+        }
         response.parts.code = (error.kind() == ErrorKind::KeyReused).then_some(ErrorCode::KeyReused);
         response.parts.outcome = error.outcome();
         response
