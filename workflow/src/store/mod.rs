@@ -19,4 +19,5 @@ pub(crate) const MIGRATIONS: Migrations = Migrations(&[
     jobs::queue::TABLES,
     include_str!("../../migrations/0002_workflows.sql"),
     include_str!("../../migrations/0003_chains.sql"),
+    include_str!("../../migrations/0004_children.sql"),
 ]);

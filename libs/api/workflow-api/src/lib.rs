@@ -9,6 +9,7 @@
 )]
 
 pub mod bulk;
+pub mod children;
 pub mod definitions;
 pub mod document;
 pub mod events;
