@@ -12,6 +12,8 @@ use crate::outcome::shorten;
 const FUEL: u64 = 100_000;
 /// Most characters of an error's detail, which may quote data.
 const DETAIL_MAX: usize = 200;
+/// The filters that only the evaluator has.
+const OWN_FILTERS: [&str; 3] = ["seconds", "tojson", "urlencode"];
 
 pub(crate) static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut language = Environment::new();
@@ -53,6 +55,12 @@ impl Operator {
 /// The global function `name`, such as `range`.
 pub(crate) fn function(name: &str) -> Option<Value> {
     LANGUAGE.globals().find(|(own, _)| *own == name).map(|(_, value)| value)
+}
+
+/// Whether there is a `kind`, which is `filter` or `test`, of this name. minijinja has a test for each kind, which tells.
+pub(crate) fn exists(kind: &str, name: &str) -> bool {
+    (kind == "filter" && OWN_FILTERS.contains(&name))
+        || matches!(LANGUAGE.empty_state().perform_test(kind, &[name.into()]), Ok(true))
 }
 
 /// The message of an error without its location, which is always line 1.

@@ -1,12 +1,14 @@
 //! Expressions that users write: a [`Condition`] such as `data.weight > 5 and data.status in ['failed', 'cancelled']`, and a
 //! [`Template`] such as `{"count": "${data.total}"}`.
 //!
-//! The language is that of minijinja's expressions, with four differences:
+//! The language is that of minijinja's expressions, with these differences:
 //!
 //! - A missing value is null: it `is none`, equals `none`, and is smaller than any number.
 //! - `<`, `<=`, `>` and `>=` compare numeric text as a number. Other text is greater than any number, with a [`Warning`].
 //! - They, `sort`, `min` and `max` order RFC 3339 times with a zone as times.
-//! - A number that is only passed on keeps its text (see [`Json`]).
+//! - A time plus or minus a duration is a time, and the difference of two times is in seconds. `|seconds` converts either to a number.
+//! - `now()` is the time that the caller gives with [`Values::at`].
+//! - A number that is only passed on keeps its text (see [`Json`]), also through `|tojson` and `|urlencode`.
 //!
 //! An expression must not be able to stop the process, so stack, memory and time are limited whatever the
 //! expression and the data are. minijinja's fuel alone does not do that: it counts neither nested nor lazy values, and its compiler
@@ -14,6 +16,7 @@
 //! walks the tree and charges a budget before each operation.
 
 mod condition;
+mod duration;
 mod evaluate;
 mod json;
 mod language;
@@ -26,9 +29,10 @@ mod tests;
 mod values;
 
 pub use crate::condition::Condition;
+pub use crate::duration::{NoDuration, duration_ms};
 pub use crate::json::{Json, Number};
 pub use crate::outcome::{Evaluated, NoExpression, NoValue, Warning};
 pub use crate::path::Path;
 pub use crate::syntax::LENGTH_MAX;
-pub use crate::template::Template;
-pub use crate::values::Values;
+pub use crate::template::{Template, expression_end};
+pub use crate::values::{NOW, Values};

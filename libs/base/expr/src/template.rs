@@ -31,6 +31,9 @@ enum Piece {
     Value(Node),
 }
 
+/// Evaluates an expression, and returns the text that takes its place.
+type Insert<'a> = &'a dyn Fn(&mut Evaluator<'_>, &Node) -> Result<String, NoValue>;
+
 impl Template {
     /// Compiles a new template that may use `names`. Other names are rejected.
     ///
@@ -82,13 +85,22 @@ impl Template {
         Evaluator::run_within(values, units, |evaluator| self.0.as_ref()?.render(evaluator, 0))
     }
 
-    /// Fills in the values of a text. `insert` says how each of them is written, for example percent-encoded. It fails like
+    /// Fills in the values of a text. `insert` says how each of them is written. It fails like
     /// [`render`](Self::render), or if the template is not a string.
     pub fn render_text(&self, values: &Values, insert: impl Fn(&str) -> String) -> Evaluated<String> {
+        self.render_with(values, &|evaluator, node| Ok(insert(&as_text(evaluator, node)?)))
+    }
+
+    /// Like [`render_text`](Self::render_text), for a URL. `insert` gets each value percent-encoded once, with or without `|urlencode`.
+    pub fn render_url(&self, values: &Values, insert: impl Fn(&str) -> String) -> Evaluated<String> {
+        self.render_with(values, &|evaluator, node| Ok(insert(&evaluator.url_insertion(node)?)))
+    }
+
+    fn render_with(&self, values: &Values, insert: Insert<'_>) -> Evaluated<String> {
         Evaluator::run(values, |evaluator| match self.0.as_ref()? {
             Part::Fixed(Json::String(text)) => Ok(text.clone()),
-            Part::Value(node) => Ok(insert(&as_text(evaluator.insertion(node, 0)?))),
-            Part::Text(pieces) => join(pieces, evaluator, &insert),
+            Part::Value(node) => insert(evaluator, node),
+            Part::Text(pieces) => join(pieces, evaluator, insert),
             _ => Err(NoValue("it is no text".to_owned())),
         })
     }
@@ -142,7 +154,7 @@ impl Part {
         let unclosed = || NoExpression(format!("{:?} has a ${{ without its }}", shorten(text, SHOWN_MAX)));
         let (mut pieces, mut rest) = (Vec::new(), text);
         while let Some((plain, begun)) = rest.split_once("${") {
-            let end = end_of(begun).ok_or_else(unclosed)?;
+            let end = expression_end(begun).ok_or_else(unclosed)?;
             if !plain.is_empty() {
                 pieces.push(Piece::Plain(plain.to_owned()));
             }
@@ -179,7 +191,7 @@ impl Part {
         Ok(match self {
             Self::Fixed(json) => json.clone(),
             Self::Value(node) => evaluator.insertion(node, depth)?,
-            Self::Text(pieces) => join(pieces, evaluator, &str::to_owned)?.into(),
+            Self::Text(pieces) => join(pieces, evaluator, &as_text)?.into(),
             Self::List(items) => {
                 let items = items.iter().map(|item| item.render(evaluator, depth + 1));
                 Json::Array(items.collect::<Result<_, _>>()?)
@@ -195,28 +207,25 @@ impl Part {
     }
 }
 
-fn join(pieces: &[Piece], evaluator: &mut Evaluator<'_>, insert: &dyn Fn(&str) -> String) -> Result<String, NoValue> {
+fn join(pieces: &[Piece], evaluator: &mut Evaluator<'_>, insert: Insert<'_>) -> Result<String, NoValue> {
     let mut text = String::new();
     for piece in pieces {
         match piece {
             Piece::Plain(plain) => text.push_str(plain),
-            Piece::Value(node) => text.push_str(&insert(&as_text(evaluator.insertion(node, 0)?))),
+            Piece::Value(node) => text.push_str(&insert(evaluator, node)?),
         }
     }
     Ok(text)
 }
 
-/// Formats a value for insertion into a string. Null becomes the empty string.
-fn as_text(value: Json) -> String {
-    match value {
-        Json::Null => String::new(),
-        Json::String(text) => text,
-        value => value.to_string(),
-    }
+fn as_text(evaluator: &mut Evaluator<'_>, node: &Node) -> Result<String, NoValue> {
+    evaluator.insertion(node, 0).map(Json::into_text)
 }
 
-/// The offset of the `}` that closes an expression. Braces in string literals and nested braces are skipped.
-fn end_of(begun: &str) -> Option<usize> {
+/// The offset of the `}` that closes an expression, in the text after its `${`.
+/// Braces in string literals and nested braces are skipped.
+#[must_use]
+pub fn expression_end(begun: &str) -> Option<usize> {
     let (mut depth, mut quote, mut is_escaped) = (0, None, false);
     for (at, letter) in begun.char_indices() {
         match (letter, quote) {

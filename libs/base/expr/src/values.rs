@@ -1,10 +1,15 @@
 //! The data that expressions read.
 
+use std::sync::Arc;
+
 use minijinja::{Error, ErrorKind, Value};
 use serde::Serialize;
 
 use crate::Json;
-use crate::evaluate::value::{DEPTH_MAX, fields, number};
+use crate::evaluate::value::{DEPTH_MAX, Map, fields, number};
+
+/// The name to list among those of a new expression if it may call `now()`. No variable can have it.
+pub const NOW: &str = "now()";
 
 /// Values that expressions read. They are converted once for all expressions, and cloning copies nothing.
 #[derive(Debug, Clone)]
@@ -39,9 +44,43 @@ impl Values {
     /// Returns these values with `name` added or replaced.
     #[must_use]
     pub fn with(&self, name: &str, value: &impl Serialize) -> Self {
-        let mut fields = fields(&self.0).cloned().unwrap_or_default();
-        fields.insert(name.into(), Self::new(value).0);
-        Self(Value::from_object(fields))
+        self.with_values(name, Self::new(value))
+    }
+
+    /// Like [`with`](Self::with), for a value that is already converted.
+    #[must_use]
+    pub fn with_values(&self, name: &str, value: Self) -> Self {
+        let mut values = self.clone();
+        values.insert(name, value);
+        values
+    }
+
+    /// Adds or replaces `name`. The other fields are copied only if a clone shares them.
+    pub fn insert(&mut self, name: &str, value: Self) {
+        let shared = std::mem::take(&mut self.0).downcast_object::<Map>();
+        let mut fields = shared.unwrap_or_default();
+        Arc::make_mut(&mut fields).insert(name.into(), value.0);
+        self.0 = Value::from_dyn_object(fields);
+    }
+
+    /// The fields of both objects. Those of `other` win.
+    #[must_use]
+    pub fn merged(&self, other: &Self) -> Self {
+        let both = fields(&self.0).into_iter().chain(fields(&other.0)).flatten();
+        let both: Map = both.map(|(name, value)| (name.clone(), value.clone())).collect();
+        Self(Value::from_object(both))
+    }
+
+    /// The field `name`, or a missing value.
+    #[must_use]
+    pub fn field(&self, name: &str) -> Self {
+        Self(self.0.get_attr(name).unwrap_or_default())
+    }
+
+    /// Returns these values with the time that `now()` gives, in Unix milliseconds.
+    #[must_use]
+    pub fn at(&self, unix_ms: i64) -> Self {
+        self.with_values(NOW, Self(unix_ms.into()))
     }
 }
 
@@ -67,4 +106,22 @@ fn unreadable(reason: &str) -> Value {
         format!("the data cannot be read: {reason}"),
     )
     .into()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::Template;
+
+    #[test]
+    fn a_change_does_not_reach_earlier_clones() {
+        let shown = |values: &Values| Template::stored(&"${a}${b}${c}".into()).fill(values).unwrap();
+        let mut values = Values::new(&json!({ "a": 1, "b": 2, "inner": { "a": 7, "c": 8 } }));
+        let earlier = values.clone();
+        values.insert("b", Values::new(&3));
+        assert_eq!((shown(&earlier), shown(&values)), (json!("12"), json!("13")));
+        assert_eq!(shown(&values.merged(&values.field("inner"))), "738");
+    }
 }

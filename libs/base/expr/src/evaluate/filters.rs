@@ -11,6 +11,7 @@ use super::value::{is_container, rounded};
 use super::warnings::tests_presence;
 use super::{Arguments, Evaluator, failure, invalid};
 use crate::NoValue;
+use crate::language::exists;
 
 /// How often `map` may apply `map`, as in `map('map', 'upper')`.
 const MAP_NESTING_MAX: usize = 4;
@@ -36,6 +37,9 @@ impl Evaluator<'_> {
                     _ => Err(invalid("attr takes one argument")),
                 };
             }
+            "seconds" => return self.seconds(value, &arguments),
+            "tojson" => return self.tojson(value, arguments),
+            "urlencode" => return self.urlencode(value, &arguments),
             "map" => return self.map(value, arguments),
             "select" | "reject" | "selectattr" | "rejectattr" => return self.select(name, value, arguments),
             "sort" | "min" | "max" | "unique" | "groupby" | "dictsort" => {
@@ -139,7 +143,7 @@ impl Evaluator<'_> {
     fn named_by<'a>(&mut self, arguments: &'a [Value], kind: &str) -> Result<(&'a str, &'a [Value]), NoValue> {
         let name = arguments.first().and_then(Value::as_str);
         let name = name.ok_or_else(|| invalid(&format!("expected the name of a {kind}")))?;
-        if !self.state().perform_test(kind, &arguments[..1]).map_err(failure)? {
+        if !exists(kind, name) {
             return Err(NoValue(format!("unknown {kind}: {}", crate::outcome::quote(name))));
         }
         Ok((name, &arguments[1..]))

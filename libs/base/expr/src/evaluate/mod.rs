@@ -2,9 +2,11 @@
 
 mod budget;
 mod compare;
+mod encoding;
 mod filters;
 mod ordering;
 mod output;
+mod time;
 pub(crate) mod value;
 mod warnings;
 
@@ -34,6 +36,8 @@ pub(crate) struct Evaluator<'a> {
     search_left: usize,
     /// Bytes that a template has inserted so far.
     inserted: usize,
+    /// Whether the value of the current expression gets percent-encoded, so that `urlencode` must not do that too.
+    is_encoded_later: bool,
 }
 
 /// The evaluated arguments of a call. The operand of a filter or test is not among them.
@@ -46,6 +50,13 @@ struct Arguments {
 impl Arguments {
     fn values(&self) -> impl Iterator<Item = &Value> {
         self.positional.iter().chain(self.named.values())
+    }
+
+    fn expect_none(&self, filter: &str) -> Result<(), NoValue> {
+        match self.values().next() {
+            Some(_) => Err(invalid(&format!("{filter} takes no arguments"))),
+            None => Ok(()),
+        }
     }
 
     /// The form in which minijinja takes them.
@@ -74,6 +85,7 @@ impl<'a> Evaluator<'a> {
             warnings: Vec::new(),
             search_left: warnings::SEARCH_MAX,
             inserted: 0,
+            is_encoded_later: false,
         };
         let result = work(&mut evaluator);
         let levels = evaluator.state.take().and_then(|state| state.fuel_levels());
@@ -124,6 +136,7 @@ impl<'a> Evaluator<'a> {
         match start {
             Start::Name(name) => self.lookup(name),
             Start::Constant(value) => Ok(value.clone()),
+            Start::Now => self.now(),
             Start::List(nodes) => self.nodes(nodes).map(Value::from_object),
             Start::Tuple(nodes) => self.nodes(nodes).map(|items| Tuple::from(items).into()),
             Start::Map(nodes) => self.nodes(nodes).and_then(|entries| self.map_literal(&entries)),
@@ -142,6 +155,11 @@ impl<'a> Evaluator<'a> {
             Step::Item(key) => self.node(key).and_then(|key| self.field(&value, &key, is_deliberate)),
             Step::Operator(operator, others) => {
                 let others = self.nodes(others)?;
+                if let [other] = others.as_slice()
+                    && let Some(result) = self.operate_on_time(*operator, &value, other)?
+                {
+                    return Ok(result);
+                }
                 if let ([other], false) = (others.as_slice(), is_deliberate) {
                     self.warn_of_arithmetic(*operator, &value, other);
                 }

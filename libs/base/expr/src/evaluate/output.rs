@@ -23,6 +23,14 @@ impl Evaluator<'_> {
         self.output(&value, depth)
     }
 
+    /// Converts a value that is not inserted as it is. It has the limit of a template to itself.
+    pub(super) fn json_of(&mut self, value: &Value) -> Result<Json, NoValue> {
+        let inserted = std::mem::take(&mut self.inserted);
+        let json = self.output(value, 0);
+        self.inserted = inserted;
+        json
+    }
+
     /// Each part is counted before it is copied.
     fn output(&mut self, value: &Value, depth: usize) -> Result<Json, NoValue> {
         match (items(value), fields(value)) {

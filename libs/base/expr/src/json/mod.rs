@@ -77,6 +77,16 @@ impl Json {
         std::mem::take(self)
     }
 
+    /// Its form inside a longer text: a string without quotes, nothing for null, and otherwise JSON.
+    #[must_use]
+    pub fn into_text(self) -> String {
+        match self {
+            Self::Null => String::new(),
+            Self::String(text) => text,
+            value => value.to_string(),
+        }
+    }
+
     /// How deep arrays and objects nest: 0 for `5`, 1 for `[5]` and `[]`.
     #[must_use]
     pub fn depth(&self) -> usize {

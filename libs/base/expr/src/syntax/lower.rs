@@ -62,6 +62,7 @@ fn last_step<'a, 's>(expr: &'a Expr<'s>, depth: usize) -> Result<Option<(&'a Exp
             &test.expr,
             Step::Test(test.name.to_owned(), arguments(&test.args, depth)?),
         ),
+        Expr::Call(call) if matches!(&call.expr, Expr::Var(var) if var.id == "now") => return Ok(None),
         Expr::Call(call) => (&call.expr, Step::Call(arguments(&call.args, depth)?)),
         Expr::Var(_) | Expr::Const(_) | Expr::IfExpr(_) | Expr::List(_) | Expr::Tuple(_) | Expr::Map(_) => {
             return Ok(None);
@@ -73,6 +74,8 @@ fn start(expr: &Expr<'_>, depth: usize) -> Result<Start, NoExpression> {
     Ok(match expr {
         Expr::Var(var) => Start::Name(var.id.into()),
         Expr::Const(constant) => Start::Constant(constant.value.clone()),
+        Expr::Call(call) if call.args.is_empty() => Start::Now,
+        Expr::Call(_) => return Err(NoExpression("now() takes no arguments; it is always in UTC".to_owned())),
         Expr::List(list) => Start::List(nodes(&list.items, depth)?),
         Expr::Tuple(tuple) => Start::Tuple(nodes(&tuple.items, depth)?),
         Expr::Map(map) => {

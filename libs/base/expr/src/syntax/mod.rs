@@ -28,6 +28,8 @@ pub(crate) struct Node {
 pub(crate) enum Start {
     Name(Value),
     Constant(Value),
+    /// `now()`
+    Now,
     List(Vec<Node>),
     Tuple(Vec<Node>),
     /// Keys and values, alternating.
@@ -104,7 +106,7 @@ impl Node {
         visit(self);
         let mut descend = |node: &'a Self| node.for_each(visit);
         match &self.start {
-            Start::Name(_) | Start::Constant(_) => {}
+            Start::Name(_) | Start::Constant(_) | Start::Now => {}
             Start::List(nodes) | Start::Tuple(nodes) | Start::Map(nodes) => nodes.iter().for_each(&mut descend),
             Start::If(nodes) => nodes.iter().for_each(&mut descend),
         }

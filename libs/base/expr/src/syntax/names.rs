@@ -1,8 +1,8 @@
 //! Rejects names that do not exist. They would be null, or fail, only when the expression is evaluated.
 
-use super::{Node, Step};
-use crate::language::LANGUAGE;
-use crate::{NoExpression, Path};
+use super::{Node, Start, Step};
+use crate::language::exists;
+use crate::{NOW, NoExpression, Path};
 
 /// Most names that an error lists.
 const SHOWN_MAX: usize = 20;
@@ -13,6 +13,9 @@ impl Node {
         let paths = Path::read_by([self]);
         let unknown = paths.iter().filter_map(|path| unknown(path, names));
         let mut unknown: Vec<_> = unknown.map(|name| format!("{name:?}")).collect();
+        if !names.contains(&NOW) {
+            self.for_each(&mut |node| unknown.extend(matches!(node.start, Start::Now).then(|| format!("{NOW:?}"))));
+        }
         if !unknown.is_empty() {
             let has_null = unknown.iter().any(|name| name.eq_ignore_ascii_case("\"null\""));
             let hint = if has_null { "; for null, write none" } else { "" };
@@ -50,10 +53,9 @@ fn unknown(path: &Path, names: &[&str]) -> Option<String> {
     (!fields.any(|field| field == second)).then(|| format!("{first}.{second}"))
 }
 
-/// `kind` is `filter` or `test`. minijinja has a test of each name, which tells whether one exists.
 fn check_exists(kind: &str, name: &str) -> Result<(), NoExpression> {
-    match LANGUAGE.empty_state().perform_test(kind, &[name.into()]) {
-        Ok(true) => Ok(()),
-        _ => Err(NoExpression(format!("unknown {kind}: {kind} {name} is unknown"))),
+    if exists(kind, name) {
+        return Ok(());
     }
+    Err(NoExpression(format!("unknown {kind}: {kind} {name} is unknown")))
 }

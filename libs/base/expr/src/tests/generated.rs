@@ -28,7 +28,7 @@ const FORMS: &[&str] = &[
     "X|reverse", "X|round", "X|round(Y)", "X|safe", "X|select", "X|select('in', Y)", "X|selectattr('a')",
     "X|selectattr('a', 'gt', Y)", "X|slice(Y)", "X|slice(2, Y)", "X|sort", "X|sort(attribute='a,b', reverse=true)", "X|split",
     "X|split(Y)", "X|string", "X|sum", "X|sum(start=Y)", "X|sum('a')", "X|title", "X|trim", "X|trim(Y)", "X|unique",
-    "X|unique(attribute='a')", "X|upper", "X|zip(Y)",
+    "X|unique(attribute='a')", "X|upper", "X|zip(Y)", "X|seconds", "X|tojson", "X|tojson(Y)", "X|urlencode",
     "X is boolean", "X is defined", "X is divisibleby(Y)", "X is endingwith(Y)", "X is eq(Y)", "X is even", "X is false",
     "X is filter", "X is float", "X is ge(Y)", "X is in(Y)", "X is integer", "X is iterable", "X is lower", "X is lt(Y)",
     "X is mapping", "X is ne(Y)", "X is none", "X is number", "X is odd", "X is safe", "X is sameas(Y)", "X is sequence",

@@ -4,6 +4,7 @@ mod generated;
 mod limits;
 mod misreads;
 mod semantics;
+mod times_and_encodings;
 
 use std::process::Command;
 use std::{env, thread};
