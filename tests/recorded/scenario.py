@@ -250,6 +250,8 @@ def shown_row(table: str, row: Row) -> str:
     def shown(column: str, value: Any) -> str:
         if column in SEALED_COLUMNS or (table, column) == ("report_subscriptions", "body"):
             return f"sealed'{unsealed(value)}'"
+        if (table, column) in {("workflows", "parts_sum"), ("workflow_parts", "token")}:
+            return "<random>"
         return f"'{value}'" if isinstance(value, str) else str(value)
 
     return f"row {table} " + " ".join(

@@ -22,7 +22,7 @@ use workflow_api::{StatusFilter, StepId, StepStatus, WorkflowId, WorkflowStatus}
 use super::app::{App, AppState, JsonResult, Owner, no_workflow, reject_ignored_limits};
 use crate::engine::{self, Engine};
 use crate::model::start_request::StartRequest;
-use crate::model::state::StepState;
+use crate::model::steps::Steps;
 use crate::store;
 use crate::store::workflows::WorkflowRow;
 use workflow_document::definition::Definition;
@@ -126,10 +126,10 @@ pub(super) async fn details(app: AppState, Owner(owner): Owner, Path(id): Path<W
         let (row, definition) = load(engine, tx, &owner, &id)?;
         Ok(Json(Details {
             workflow: progress(tx, &row, &definition)?,
+            input: row.state.input().clone(),
             steps: steps(&definition, row.state.steps),
             document: store::definitions::document(tx, &engine.vault, &row.document_hash)?.unwrap_or_default(),
             warnings: definition.warnings.clone(),
-            input: row.state.input,
             log: store::workflows::log(tx, &engine.vault, &id)?,
         }))
     })
@@ -170,7 +170,7 @@ pub(super) fn progress(tx: &mut dyn Transaction, row: &WorkflowRow, definition: 
     })
 }
 
-fn steps(definition: &Definition, states: Vec<StepState>) -> BTreeMap<StepId, StepProgress> {
+fn steps(definition: &Definition, states: Steps) -> BTreeMap<StepId, StepProgress> {
     let progress = states.into_iter().map(|step| StepProgress {
         status: step.status,
         started_at: step.started_at,

@@ -1,13 +1,14 @@
 //! What all transactions of a process share.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use db::{DbError, Transaction};
 use db_service::vault::Vault;
 use error::Result;
 use lru::LruCache;
 
+use super::cache::StateCache;
 use crate::metrics::WorkflowMetrics;
 use crate::model::services::ConfiguredServices;
 use crate::store;
@@ -23,6 +24,7 @@ pub(crate) struct Engine {
     pub(crate) vault: Vault,
     /// Parsed documents by hash.
     cache: Mutex<LruCache<String, Arc<Definition>>>,
+    states: Mutex<StateCache>,
 }
 
 impl Engine {
@@ -33,6 +35,7 @@ impl Engine {
             metrics,
             vault,
             cache,
+            states: Mutex::new(StateCache::new()),
         }
     }
 
@@ -40,6 +43,10 @@ impl Engine {
     pub(crate) fn for_tests() -> Self {
         let metrics = WorkflowMetrics::new(&service::metrics::Metrics::new("test"));
         Self::new(Arc::default(), Arc::new(metrics), Vault::default())
+    }
+
+    pub(super) fn states(&self) -> MutexGuard<'_, StateCache> {
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The document with this hash.

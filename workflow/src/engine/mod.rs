@@ -3,7 +3,9 @@
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
 //! - `events`: external events, and the steps that wait for them
+//! - `cache`: large states between their transitions
 
+mod cache;
 pub(crate) mod chains;
 mod context;
 pub(crate) mod definitions;

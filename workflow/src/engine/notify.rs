@@ -11,6 +11,7 @@ use workflow_api::{StepStatus, WorkflowStatus};
 use super::events;
 use crate::model::external::{ExternalEvent, end_event_name};
 use crate::model::state::State;
+use crate::model::steps::Changes;
 use crate::store::queue::{NotifyTask, Task};
 use crate::store::workflows::WorkflowRow;
 use workflow_document::definition::{Definition, Kind};
@@ -19,8 +20,8 @@ use workflow_document::definition::{Definition, Kind};
 pub(super) struct Snapshot {
     pub(super) status: WorkflowStatus,
     ended_at: Option<Timestamp>,
-    /// The status of each step, and whether it needs a decision.
-    steps: Vec<(StepStatus, bool)>,
+    /// The steps that have changed since, as they were.
+    pub(super) steps: Changes,
 }
 
 impl Snapshot {
@@ -28,11 +29,7 @@ impl Snapshot {
         Self {
             status: state.status,
             ended_at: state.ended_at,
-            steps: state
-                .steps
-                .iter()
-                .map(|step| (step.status, step.needs.is_some()))
-                .collect(),
+            steps: Changes::new(),
         }
     }
 
@@ -43,12 +40,13 @@ impl Snapshot {
         if state.status.has_ended() && (state.status, state.ended_at) != (self.status, self.ended_at) {
             changes.push((end_event_name(state.status), None));
         }
-        for (number, (&(status, needed_decision), step)) in self.steps.iter().zip(&state.steps).enumerate() {
+        for &(number, ref before) in &self.steps {
+            let step = &state.steps[number];
             let is_human_task = matches!(definition.steps[number].kind, Kind::HumanTask { .. });
-            if is_human_task && step.status == StepStatus::Running && status != StepStatus::Running {
+            if is_human_task && step.status == StepStatus::Running && before.status != StepStatus::Running {
                 changes.push(("workflow_approval".to_owned(), Some(number)));
             }
-            if step.needs.is_some() && !needed_decision {
+            if step.needs.is_some() && before.needs.is_none() {
                 changes.push(("workflow_needs_decision".to_owned(), Some(number)));
             }
         }

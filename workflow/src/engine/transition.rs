@@ -43,6 +43,18 @@ pub(crate) struct Transition {
     pub(crate) next: Next,
 }
 
+/// Leaves a large state for the next transition, also if no event was applied.
+impl Drop for LockedWorkflow<'_> {
+    fn drop(&mut self) {
+        if !self.row.state.status.has_ended()
+            && !std::thread::panicking()
+            && let Some(loaded) = self.row.unload()
+        {
+            self.engine.states().put(self.row.state.id.clone(), loaded);
+        }
+    }
+}
+
 impl<'a> LockedWorkflow<'a> {
     pub(super) fn new(engine: &'a Engine, row: WorkflowRow, definition: Arc<Definition>) -> Self {
         Self {
@@ -55,7 +67,7 @@ impl<'a> LockedWorkflow<'a> {
 
     /// Loads and locks a workflow of any owner.
     pub(crate) fn lock(engine: &'a Engine, tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<Self>> {
-        let Some(row) = workflows::lock(tx, &engine.vault, id)? else {
+        let Some(row) = workflows::lock(tx, &engine.vault, id, || engine.states().take(id))? else {
             return Ok(None);
         };
         let definition = engine.definition(tx, &row.document_hash)?;
@@ -72,7 +84,7 @@ impl<'a> LockedWorkflow<'a> {
         events: impl IntoIterator<Item = Event>,
         now: Timestamp,
     ) -> Result<Transition> {
-        let (before, ended_steps) = (Snapshot::new(&self.row.state), self.row.state.ended_steps());
+        let mut before = Snapshot::new(&self.row.state);
         let mut events: VecDeque<Event> = events.into_iter().collect();
         while let Some(event) = events.pop_front() {
             let line = Line::about(&event);
@@ -83,16 +95,16 @@ impl<'a> LockedWorkflow<'a> {
             }
         }
         let status = self.row.state.status;
-        if self.row.state.ended_steps() != ended_steps || status != before.status {
+        if self.row.state.steps.has_progressed() || status != before.status {
             self.row.progressed_at = now;
         }
         let vault = &self.engine.vault;
-        workflows::update(tx, vault, &self.row, self.row.state.is_waiting(&self.definition))?;
+        before.steps = workflows::update(tx, vault, &mut self.row, &self.definition)?;
         self.next.has_others |= notify(tx, vault, &self.row, &self.definition, &before, now)?;
         self.engine.metrics.count_end(tx, &self.row.state, now);
         Ok(Transition {
             status,
-            next: self.next,
+            next: std::mem::take(&mut self.next),
         })
     }
 

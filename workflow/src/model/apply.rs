@@ -7,7 +7,6 @@ use workflow_api::{StepStatus, WorkflowStatus};
 
 use super::event::{CallResult, Command, Event, JobKey, Purpose};
 use super::machine::Machine;
-use super::race::needed_steps;
 use super::state::State;
 use workflow_document::definition::{CallStep, Definition, Kind};
 
@@ -96,16 +95,16 @@ impl Machine<'_> {
     /// Starts the steps that are ready, advances compensation, and ends the workflow when nothing is left.
     fn advance(&mut self) {
         while self.state.status == WorkflowStatus::Running {
-            let needed = needed_steps(self.definition, self.state);
-            if let Some(failed) = (0..needed.len()).find(|step| needed[*step] && self.has_failed(*step)) {
+            let failed = self.summary().graph.failed.first();
+            if let Some(failed) = failed {
                 let error = self.state.steps[failed].error.clone().unwrap_or_default();
                 let reason = format!("step {:?} failed: {error}", self.definition.steps[failed].id);
                 self.begin_compensation(WorkflowStatus::Failed, &reason);
                 break;
             }
-            self.cancel_losers(&needed);
+            self.cancel_losers();
             if !self.start_next() {
-                if self.state.steps.iter().all(|step| step.status.has_ended()) {
+                if self.summary().open.is_empty() {
                     self.end(WorkflowStatus::Completed);
                 }
                 break;
@@ -242,7 +241,8 @@ impl Machine<'_> {
             self.begin_compensation(WorkflowStatus::Failed, reason);
         }
         let is_undoing = self.state.steps.iter().any(|step| step.is_undoing);
-        if self.state.status != WorkflowStatus::Compensating || self.state.needs_decision() || is_undoing {
+        if self.state.status != WorkflowStatus::Compensating || self.state.needs_decision(self.definition) || is_undoing
+        {
             return;
         }
         let steps = self.state.steps.iter_mut().zip(&self.definition.steps);

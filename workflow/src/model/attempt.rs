@@ -11,7 +11,6 @@ use workflow_api::WorkflowStatus;
 
 use super::evaluate::warning_text;
 use super::event::{CallPlan, CallResult, Event, Purpose};
-use super::race::needed_steps;
 use super::state::State;
 use workflow_document::definition::{Definition, Kind, Until};
 
@@ -160,7 +159,7 @@ pub(crate) fn decide(
         AttemptResult::Expired => true,
         // The workflow does not wait for a service that only a losing branch calls.
         AttemptResult::Unavailable { .. } | AttemptResult::Conflict(_) if purpose == Purpose::Call => {
-            history.runs >= i64::from(plan.attempts) && !needed_steps(definition, state)[plan.job.step]
+            history.runs >= i64::from(plan.attempts) && !state.steps.summary(definition).graph.is_needed(plan.job.step)
         }
         AttemptResult::Unavailable { .. } => false,
         // The service may still call back after the last attempt.

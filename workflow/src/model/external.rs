@@ -5,7 +5,7 @@ use error::{Error, Result};
 use expr::Json;
 use workflow_api::{EventId, WorkflowStatus};
 
-use workflow_api::events::END_PREFIX;
+pub(crate) use workflow_api::events::END_PREFIX;
 use workflow_document::size::{INPUT_MAX, check_size};
 
 /// The name of the event with which a workflow ends.

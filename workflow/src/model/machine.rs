@@ -1,11 +1,14 @@
 //! A workflow while an event is applied, and the basic changes of its steps.
 
+use std::cell::Ref;
+
 use clock::Timestamp;
 use expr::{Json, Values};
 use workflow_api::{StepStatus, WorkflowStatus};
 
 use super::event::{Command, JobKey, Purpose};
 use super::state::State;
+use super::summary::Summary;
 use workflow_document::definition::{Definition, Kind};
 
 /// Largest total size of a workflow's results, in bytes.
@@ -46,8 +49,11 @@ impl<'a> Machine<'a> {
 
     /// Whether a step has failed and its `on_failure` does not tolerate that.
     pub(super) fn has_failed(&self, step: usize) -> bool {
-        let state = &self.state.steps[step];
-        (state.status == StepStatus::Failed || state.seeks_outcome) && !self.definition.steps[step].may_fail
+        self.state.steps[step].has_failed(&self.definition.steps[step])
+    }
+
+    pub(super) fn summary(&self) -> Ref<'_, Summary> {
+        self.state.steps.summary(self.definition)
     }
 
     pub(super) fn values(&mut self) -> Values {
@@ -55,12 +61,11 @@ impl<'a> Machine<'a> {
         self.values.get_or_insert_with(|| state.values(definition)).clone()
     }
 
-    /// Ends a step with its result. It fails if there is no room for that: the state is one row of the database.
+    /// Ends a step with its result. It fails if there is no room for that.
     pub(super) fn complete(&mut self, step: usize, result: Json) {
-        let length = |value: &Json| value.to_string().len();
-        let others = self.state.steps.iter().map(|step| length(&step.result)).sum::<usize>();
-        let fits = length(&result) + others <= RESULTS_MAX;
-        let order = self.state.steps.iter().map(|step| step.order).max().unwrap_or(0) + 1;
+        let fits = result.to_string().len() + self.summary().results_bytes <= RESULTS_MAX;
+        let last = self.summary().ordered.last();
+        let order = last.map_or(0, |last| self.state.steps[last].order) + 1;
         let state = &mut self.state.steps[step];
         (state.order, state.error) = (order, None);
         if fits {

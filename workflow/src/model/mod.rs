@@ -4,7 +4,8 @@
 //! timers to set. The engine executes the commands. After each attempt of a call, [`decide`](attempt::decide) says whether
 //! there is another one, and which events to apply to the workflow.
 //!
-//! - `state`: the state of a workflow and its steps; `event`: events and commands; `log`: how events are recorded
+//! - `state`, `step_state`: the state of a workflow and of a step; `event`: events and commands; `log`: how events are recorded
+//! - `steps`: records which steps change; `summary`, `graph`, `step_set`: what holds for all steps, kept up to date from that
 //! - `apply`: the transition function; `machine`: its basic changes; `start`: how steps start; `undo`: compensation
 //! - `race`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
 //! - `evaluate`: the errors and warnings of expressions
@@ -16,6 +17,7 @@ pub(crate) mod attempt;
 mod evaluate;
 pub(crate) mod event;
 pub(crate) mod external;
+mod graph;
 pub(crate) mod log;
 mod machine;
 mod race;
@@ -29,4 +31,8 @@ mod start;
 pub(crate) mod start_request;
 pub(crate) mod state;
 pub(crate) mod statistics;
+mod step_set;
+mod step_state;
+pub(crate) mod steps;
+mod summary;
 mod undo;

@@ -7,28 +7,13 @@ use workflow_api::StepStatus;
 
 use super::event::{Command, JobKey, Purpose};
 use super::machine::Machine;
-use super::state::State;
-use workflow_document::definition::{Definition, Kind};
-
-/// For each step, whether the workflow needs it: no step depends on it, or one that is needed and is not a join that has started.
-pub(super) fn needed_steps(definition: &Definition, state: &State) -> Vec<bool> {
-    // `None` as long as no step depends on it.
-    let mut needed: Vec<Option<bool>> = vec![None; definition.steps.len()];
-    for &number in definition.sorted.iter().rev() {
-        let step = &definition.steps[number];
-        let is_decided = step.joins_any && state.steps[number].status != StepStatus::Pending;
-        let needs_parents = needed[number].unwrap_or(true) && !is_decided;
-        for &parent in &step.depends_on {
-            *needed[parent].get_or_insert(false) |= needs_parents;
-        }
-    }
-    needed.into_iter().map(|is_needed| is_needed.unwrap_or(true)).collect()
-}
+use workflow_document::definition::Kind;
 
 impl Machine<'_> {
     /// Cancels the waits that are not needed, and the steps behind a loser that was cancelled or has failed.
-    pub(super) fn cancel_losers(&mut self, needed: &[bool]) {
-        for &number in self.definition.sorted.iter().filter(|step| !needed[**step]) {
+    pub(super) fn cancel_losers(&mut self) {
+        let losers: Vec<usize> = self.summary().graph.losers.iter().collect();
+        for number in losers {
             let step = &self.definition.steps[number];
             let blocks =
                 |parent: &usize| self.state.steps[*parent].status == StepStatus::Cancelled || self.has_failed(*parent);
@@ -57,8 +42,7 @@ impl Machine<'_> {
 
     /// Whether a step that is needed has not ended.
     pub(super) fn has_needed_step_left(&self) -> bool {
-        let needed = needed_steps(self.definition, self.state);
-        let mut steps = self.state.steps.iter().zip(needed);
-        steps.any(|(step, is_needed)| is_needed && !step.status.has_ended())
+        let summary = self.summary();
+        summary.open.len() > summary.graph.losers.len()
     }
 }

@@ -40,7 +40,9 @@ impl Machine<'_> {
     /// Resets each step that has not completed, or that built on an effect that was undone.
     fn restart(&mut self) {
         let outdated = self.outdated_steps();
-        let since: Vec<Timestamp> = (0..outdated.len()).map(|step| self.state.events_since(step)).collect();
+        let since: Vec<Timestamp> = (0..outdated.len())
+            .map(|step| self.state.events_since(self.definition, step))
+            .collect();
         for (number, state) in self.state.steps.iter_mut().enumerate() {
             if state.status != StepStatus::Completed || outdated[number] {
                 *state = StepState {

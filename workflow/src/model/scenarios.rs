@@ -441,7 +441,7 @@ fn after_a_dead_job_a_person_decides_before_anything_is_undone() {
         (run.step("paid").status, run.plan("charge").job.purpose),
         (StepStatus::Failed, Purpose::Call)
     );
-    assert!(run.state.needs_decision());
+    assert!(run.state.needs_decision(&run.definition));
     run.apply(Event::Retried(None));
     run.done("charge", Value::Null);
     assert_eq!(

@@ -30,31 +30,21 @@ const CALL_TIMEOUT: Duration = Duration::from_hours(31 * 24);
 impl Machine<'_> {
     /// Starts or skips one step whose ancestors have ended. False if there is none.
     pub(super) fn start_next(&mut self) -> bool {
-        // A step is settled when it and its ancestors have ended. After a retry, an ancestor of a completed step may run again.
-        let mut settled = vec![false; self.state.steps.len()];
-        for &number in &self.definition.sorted {
-            let step = &self.definition.steps[number];
-            let status = |step: usize| self.state.steps[step].status;
-            let parents = || step.depends_on.iter().copied();
-            let has_won = |parent: usize| settled[parent] && status(parent) == StepStatus::Completed;
-            let is_ready = parents().all(|parent| settled[parent]) || (step.joins_any && parents().any(has_won));
-            if !is_ready || status(number) != StepStatus::Pending {
-                settled[number] = is_ready && status(number).has_ended();
-                continue;
-            }
-            // A tolerated failure counts as completed.
-            let counts = |parent: usize| match status(parent) {
-                StepStatus::Failed => self.definition.steps[parent].may_fail,
-                other => other == StepStatus::Completed,
-            };
-            if !step.depends_on.is_empty() && !parents().any(counts) {
-                self.end_step(number, StepStatus::Skipped);
-            } else if let Err(error) = self.start(number) {
-                self.fail(number, &error.to_string());
-            }
-            return true;
+        let Some(number) = self.summary().graph.ready.first() else {
+            return false;
+        };
+        let parents = &self.definition.steps[number].depends_on;
+        // A tolerated failure counts as completed.
+        let counts = |&parent: &usize| match self.state.steps[parent].status {
+            StepStatus::Failed => self.definition.steps[parent].may_fail,
+            other => other == StepStatus::Completed,
+        };
+        if !parents.is_empty() && !parents.iter().any(counts) {
+            self.end_step(number, StepStatus::Skipped);
+        } else if let Err(error) = self.start(number) {
+            self.fail(number, &error.to_string());
         }
-        false
+        true
     }
 
     fn start(&mut self, number: usize) -> Result<(), StepError> {
@@ -80,7 +70,7 @@ impl Machine<'_> {
             Kind::Event { name, key, timeout } => {
                 let name = self.line(number, "event", name, &values)?;
                 let key = key.as_ref().map(|key| self.line(number, "key", key, &values));
-                let (key, since) = (key.transpose()?, self.state.events_since(number));
+                let (key, since) = (key.transpose()?, self.state.events_since(self.definition, number));
                 self.commands.push(Command::Await { job, name, key, since });
                 self.now + *timeout
             }

@@ -7,7 +7,6 @@ use workflow_api::{StepStatus, WorkflowStatus};
 use super::evaluate::StepError;
 use super::event::{CallPlan, CallResult, Command, JobKey, Purpose};
 use super::machine::Machine;
-use super::state::StepState;
 use workflow_document::definition::Compensation;
 
 /// Attempts of an undo before a person has to decide.
@@ -19,13 +18,11 @@ impl Machine<'_> {
     /// Begins the next undo once all calls have ended. Ends the workflow if nothing is left to undo.
     pub(super) fn undo_next(&mut self) {
         loop {
-            let is_busy =
-                |step: &StepState| step.status == StepStatus::Running || step.is_undoing || step.needs.is_some();
-            if self.state.steps.iter().any(is_busy) {
+            if !self.summary().busy.is_empty() {
                 return;
             }
-            let done = (0..self.state.steps.len()).filter(|step| self.state.steps[*step].has_effect);
-            match done.max_by_key(|step| self.state.steps[*step].order) {
+            let last = self.summary().effects.last();
+            match last {
                 Some(last) => self.undo(last),
                 None => return self.end(self.state.ends_as.unwrap_or(WorkflowStatus::Failed)),
             }

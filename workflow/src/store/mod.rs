@@ -3,6 +3,7 @@
 pub(crate) mod chains;
 pub(crate) mod definitions;
 pub(crate) mod events;
+pub(crate) mod parts;
 pub(crate) mod queue;
 pub(crate) mod retention;
 pub(crate) mod secrets;
@@ -20,4 +21,5 @@ pub(crate) const MIGRATIONS: Migrations = Migrations(&[
     include_str!("../../migrations/0002_workflows.sql"),
     include_str!("../../migrations/0003_chains.sql"),
     include_str!("../../migrations/0004_children.sql"),
+    include_str!("../../migrations/0005_parts.sql"),
 ]);

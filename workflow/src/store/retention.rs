@@ -54,6 +54,7 @@ pub(crate) fn delete_workflows(tx: &mut dyn Transaction, before: Timestamp, now:
 fn delete(tx: &mut dyn Transaction, ids: &[WorkflowId], now: Timestamp) -> Result<usize, DbError> {
     for id in ids {
         tx.execute("DELETE FROM workflow_log WHERE workflow_id = $1", params![id])?;
+        tx.send("DELETE FROM workflow_parts WHERE workflow_id = $1", params![id])?;
         tx.execute("DELETE FROM events_taken WHERE workflow_id = $1", params![id])?;
         tx.execute("DELETE FROM workflows WHERE id = $1", params![id])?;
     }

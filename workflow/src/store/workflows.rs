@@ -9,9 +9,12 @@ use db_service::vault::{StoredJson, StoredPayload, Vault};
 use serde::{Deserialize, Serialize};
 use workflow_api::workflows::{ListQuery, LogEntry, LogEvent, WorkflowSummary};
 use workflow_api::{DefinitionId, StatusFilter, StepId, WorkflowId, WorkflowStatus};
+use workflow_document::definition::Definition;
 
+use super::parts::{Loaded, Parts};
 use crate::model::start_request::StartPlan;
 use crate::model::state::State;
+use crate::model::steps::Changes;
 
 /// A workflow that does not wait by design is stuck if no step ends for this long.
 pub(super) const STUCK_AFTER: Duration = Duration::from_mins(30);
@@ -27,19 +30,38 @@ pub(crate) struct WorkflowRow<S = State> {
     pub(crate) log_length: i64,
     /// When a step last ended, or the status changed.
     pub(crate) progressed_at: Timestamp,
+    /// The column as it was read.
+    parts_sum: Option<i64>,
+    #[serde(skip)]
+    parts: Parts,
+}
+
+impl WorkflowRow {
+    /// Takes the input and steps out of a large state whose steps are all stored, for a later [`lock`].
+    pub(crate) fn unload(&mut self) -> Option<Loaded> {
+        Loaded::take(&mut self.state, &mut self.parts)
+    }
 }
 
 type StoredWorkflow = WorkflowRow<StoredJson<State>>;
 
 impl StoredWorkflow {
-    fn open(self, vault: &Vault) -> Result<WorkflowRow, DbError> {
+    fn open(self, tx: &mut dyn Transaction, vault: &Vault, earlier: Option<Loaded>) -> Result<WorkflowRow, DbError> {
+        let (mut state, mut parts) = (vault.open_json(self.state)?, Parts::default());
+        if let Some(sum) = self.parts_sum {
+            let loaded = Loaded::read(tx, vault, &state.id, sum, earlier)?;
+            state.replace_body(loaded.body);
+            parts = loaded.parts;
+        }
         Ok(WorkflowRow {
             owner: self.owner,
             definition_id: self.definition_id,
             document_hash: self.document_hash,
-            state: vault.open_json(self.state)?,
+            state,
             log_length: self.log_length,
             progressed_at: self.progressed_at,
+            parts_sum: self.parts_sum,
+            parts,
         })
     }
 }
@@ -67,7 +89,7 @@ pub(crate) fn insert(
     vault: &Vault,
     owner: &TenantId,
     plan: &StartPlan,
-    state: State,
+    mut state: State,
     now: Timestamp,
 ) -> Result<WorkflowRow, DbError> {
     #[derive(Serialize)]
@@ -86,8 +108,11 @@ pub(crate) fn insert(
         progressed_at: Timestamp,
         ended_at: Option<Timestamp>,
         log_length: i64,
-        state: StoredJson<State>,
+        state: StoredPayload,
+        parts_sum: Option<i64>,
     }
+    let mut parts = Parts::default();
+    let stored = parts.write(tx, vault, &mut state)?;
     let row = Row {
         id: &state.id,
         owner,
@@ -103,7 +128,8 @@ pub(crate) fn insert(
         progressed_at: now,
         ended_at: state.ended_at,
         log_length: 0,
-        state: vault.seal_json(&state)?,
+        state: stored,
+        parts_sum: parts.sum(),
     };
     tx.insert("workflows", &row)?;
     Ok(WorkflowRow {
@@ -113,16 +139,18 @@ pub(crate) fn insert(
         state,
         log_length: 0,
         progressed_at: now,
+        parts_sum: None,
+        parts,
     })
 }
 
-/// Writes the state, and the columns that are derived from it.
+/// Writes what has changed in the state, and the columns that are derived from it. Returns the steps that have changed.
 pub(crate) fn update(
     tx: &mut dyn Transaction,
     vault: &Vault,
-    workflow: &WorkflowRow,
-    is_waiting: bool,
-) -> Result<(), DbError> {
+    workflow: &mut WorkflowRow,
+    definition: &Definition,
+) -> Result<Changes, DbError> {
     #[derive(Serialize)]
     struct Row<'a> {
         id: &'a WorkflowId,
@@ -133,29 +161,39 @@ pub(crate) fn update(
         progressed_at: Timestamp,
         ended_at: Option<Timestamp>,
         log_length: i64,
-        state: StoredJson<State>,
+        state: StoredPayload,
+        parts_sum: Option<i64>,
     }
+    let stored = workflow.parts.write(tx, vault, &mut workflow.state)?;
     let state = &workflow.state;
     let row = Row {
         id: &state.id,
         status: state.status,
-        needs_decision: state.needs_decision(),
-        is_waiting,
+        needs_decision: state.needs_decision(definition),
+        is_waiting: state.is_waiting(definition),
         started_at: state.started_at,
         progressed_at: workflow.progressed_at,
         ended_at: state.ended_at,
         log_length: workflow.log_length,
-        state: vault.seal_json(state)?,
+        state: stored,
+        parts_sum: workflow.parts.sum(),
     };
-    tx.update("workflows", &["id"], &row)
+    tx.update("workflows", &["id"], &row)?;
+    Ok(workflow.state.steps.take_changes())
 }
 
-/// Reads a workflow of any owner, and locks it until the commit.
-pub(crate) fn lock(tx: &mut dyn Transaction, vault: &Vault, id: &WorkflowId) -> Result<Option<WorkflowRow>, DbError> {
+/// Reads a workflow of any owner, and locks it until the commit. `earlier` supplies what [`WorkflowRow::unload`] has left of it.
+pub(crate) fn lock(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    id: &WorkflowId,
+    earlier: impl FnOnce() -> Option<Loaded>,
+) -> Result<Option<WorkflowRow>, DbError> {
     let found = tx.lock::<StoredWorkflow>(select!(StoredWorkflow, "FROM workflows WHERE id = $1"), params![id])?;
-    found.map(|row| row.open(vault)).transpose()
+    found.map(|row| row.open(tx, vault, earlier())).transpose()
 }
 
+/// Reads a workflow without a lock. Only a read transaction is sure to see all parts of a large state at the same moment.
 pub(crate) fn find(
     tx: &mut dyn Transaction,
     vault: &Vault,
@@ -166,7 +204,7 @@ pub(crate) fn find(
         select!(StoredWorkflow, "FROM workflows WHERE id = $1 AND owner = $2"),
         params![id, owner],
     )?;
-    found.map(|row| row.open(vault)).transpose()
+    found.map(|row| row.open(tx, vault, None)).transpose()
 }
 
 pub(crate) fn find_by_key(

@@ -1,0 +1,82 @@
+//! The state of one step. It is stored as JSON, so the names of its fields are fixed.
+
+use std::ops::Not;
+
+use clock::Timestamp;
+use expr::{Json, Values};
+use serde::{Deserialize, Serialize};
+use workflow_api::StepStatus;
+use workflow_document::definition::Step;
+
+/// Most warnings that are kept for one run of a step.
+pub(crate) const WARNINGS_MAX: usize = 5;
+
+/// The state of one step.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct StepState {
+    pub(crate) status: StepStatus,
+    /// Raised only when a person lets the step run again. It is part of the idempotency key.
+    pub(crate) run: u32,
+    #[serde(default, with = "clock::millis::option")]
+    pub(crate) started_at: Option<Timestamp>,
+    #[serde(default, with = "clock::millis::option")]
+    pub(crate) ended_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Json::is_null")]
+    pub(crate) result: Json,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) error: Option<String>,
+    /// The step's position in completion order, from 1. Steps are undone in reverse order.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) order: u32,
+    /// The call took effect and has not been undone.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) has_effect: bool,
+    /// The effect stayed, because the condition of its undo did not hold. After a retry, that may change.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) has_kept_effect: bool,
+    /// Since when a call may have taken effect although there was no clear answer.
+    #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
+    pub(crate) unclear_since: Option<Timestamp>,
+    /// The step has failed, and its call is repeated only to learn whether it took effect.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) seeks_outcome: bool,
+    /// The step's undo is in progress.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_undoing: bool,
+    /// The number of undos that were refused or failed.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) undos: u32,
+    /// Why a person has to decide.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) needs: Option<String>,
+    /// After a retry, the time from which events count for this step.
+    #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
+    pub(crate) events_since: Option<Timestamp>,
+    /// What its expressions and its service have warned of.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
+}
+
+impl StepState {
+    /// Whether a warning is new, and there is room for it.
+    pub(crate) fn takes_warning(&self, text: &str) -> bool {
+        self.warnings.len() < WARNINGS_MAX && self.warnings.iter().all(|known| known != text)
+    }
+
+    /// Whether the step has failed and its `on_failure` does not tolerate that.
+    pub(super) fn has_failed(&self, step: &Step) -> bool {
+        (self.status == StepStatus::Failed || self.seeks_outcome) && !step.may_fail
+    }
+
+    /// The value of `steps.ID` in expressions.
+    pub(super) fn values(&self) -> Values {
+        let result = Values::from_json(&self.result);
+        let status = Values::new(&self.status);
+        Values::object([("status", status), ("output", result.clone()), ("result", result)])
+    }
+}
+
+fn is_zero(number: &u32) -> bool {
+    *number == 0
+}
