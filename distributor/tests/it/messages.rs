@@ -44,13 +44,14 @@ async fn set_status(distributor: &Distributor, destination: &str, status: &str) 
     );
 }
 
-/// Waits until a distribution's status and its first message both give this reason.
-async fn waits_for(distributor: &Distributor, distribution: &str, reason: &str) -> Value {
+/// Waits until a distribution's status and its first message both give this reason, and its detail has these words.
+async fn waits_for(distributor: &Distributor, distribution: &str, reason: &str, words: &str) -> Value {
     let message = message_of(distributor, distribution).await;
     eventually(reason, async || {
         let status = distributor.get(&format!("/distribution/{distribution}/status")).await;
         let waiting = distributor.get(&message).await["waiting"].clone();
-        (waiting["reason"] == reason && status["destinations"][0]["waiting"]["reason"] == reason).then_some(waiting)
+        let agree = waiting["reason"] == reason && status["destinations"][0]["waiting"]["reason"] == reason;
+        (agree && waiting["detail"].as_str()?.contains(words)).then_some(waiting)
     })
     .await
 }
@@ -246,15 +247,19 @@ async fn a_message_says_why_it_waits() {
     let shop = distributor.register("shop", &receiver.url(), &[]).await.destination_id;
     set_status(&distributor, &shop, "maintenance").await;
     let id = distributor.submit("shop", json!(1), json!({ "max_retries": 10 })).await;
-    waits_for(&distributor, &id, "maintenance").await;
-    assert_conflict(
-        resend(&distributor, &message_of(&distributor, &id).await).await,
-        "maintenance",
-    );
+    waits_for(&distributor, &id, "maintenance", "set its status").await;
+    // A worker takes the message for a moment to learn of the maintenance, and meanwhile it "is being sent".
+    let message = message_of(&distributor, &id).await;
+    eventually("the rejection names the maintenance", async || {
+        let (status, error) = resend(&distributor, &message).await;
+        assert_eq!(status, 409, "{error}");
+        error["message"].as_str().unwrap().contains("maintenance").then_some(())
+    })
+    .await;
     receiver.answer_with(&[500; 10]);
     set_status(&distributor, &shop, "active").await;
-    let waiting = waits_for(&distributor, &id, "backoff").await;
-    assert!(waiting["detail"].as_str().unwrap().contains("500") && waiting["next_attempt_at"].is_string());
+    let waiting = waits_for(&distributor, &id, "backoff", "500").await;
+    assert!(waiting["next_attempt_at"].is_string());
 
     // It is bound, but does not listen.
     let closed = TcpSocket::new_v4().unwrap();
@@ -263,11 +268,7 @@ async fn a_message_says_why_it_waits() {
     let first = distributor.submit_to("REST", &down, json!(1)).await;
     assert_eq!(distributor.error_of(&first).await, "no connection: Connection refused");
     let second = distributor.submit_to("REST", &down, json!(2)).await;
-    let waiting = waits_for(&distributor, &second, "receiver_paused").await;
-    assert!(
-        waiting["detail"].as_str().unwrap().ends_with("Connection refused"),
-        "{waiting}"
-    );
+    waits_for(&distributor, &second, "receiver_paused", "Connection refused").await;
 
     let silent = serve(axum::Router::new().fallback(std::future::pending::<()>)).await;
     let silent = distributor.register("silent", &silent, &[]).await.destination_id;
@@ -282,8 +283,14 @@ async fn a_message_says_why_it_waits() {
     );
     let to_silent = format!("destination_id={silent}");
     let ids = listed(&distributor, &to_silent, "distribution_id").await;
-    waits_for(&distributor, ids[0].as_str().unwrap(), "sequential_batch").await;
-    waits_for(&distributor, ids[1].as_str().unwrap(), "sending").await;
+    waits_for(
+        &distributor,
+        ids[0].as_str().unwrap(),
+        "sequential_batch",
+        "has not ended",
+    )
+    .await;
+    waits_for(&distributor, ids[1].as_str().unwrap(), "sending", "being sent").await;
     for (status, ids) in [("pending", &ids[..1]), ("processing", &ids[1..]), ("waiting", &ids)] {
         let query = format!("{to_silent}&status={status}");
         assert_eq!(listed(&distributor, &query, "distribution_id").await, ids);
