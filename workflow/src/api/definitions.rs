@@ -48,7 +48,8 @@ pub(super) async fn versions(
             .iter_mut()
             .find(|version| version.status == DefinitionStatus::Active)
         {
-            newest.warnings = Definition::stored(&newest.document)?.warnings;
+            let stored = definitions::find(tx, &owner, &id, Some(&newest.version))?;
+            newest.warnings = engine.definition(tx, &stored.document_hash)?.warnings.clone();
         }
         let id = id.clone();
         Ok(Json(VersionList { id, versions }))

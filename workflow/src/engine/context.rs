@@ -12,6 +12,7 @@ use super::cache::StateCache;
 use crate::metrics::WorkflowMetrics;
 use crate::model::services::ConfiguredServices;
 use crate::store;
+use workflow_document::Level;
 use workflow_document::definition::Definition;
 
 /// Capacity of the cache of parsed documents.
@@ -57,7 +58,7 @@ impl Engine {
         }
         let document = store::definitions::document(tx, &self.vault, hash)?;
         let document = document.ok_or_else(|| DbError::Unexpected("a document is missing".to_owned()))?;
-        let definition = Arc::new(Definition::stored(&document)?);
+        let definition = Arc::new(Definition::stored(&document, Level::of_key(hash))?);
         cache().put(hash.to_owned(), Arc::clone(&definition));
         Ok(definition)
     }

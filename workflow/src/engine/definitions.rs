@@ -32,7 +32,7 @@ pub(crate) fn add(
     let Definition { id, version, .. } = definition;
     let existing = find(tx, owner, id, Some(version))?;
     // Earlier releases stored documents with rounded numbers.
-    if existing.document_hash != hash && existing.document_hash != hash_of(&document.to_value()) {
+    if ![hash, hash_of(document), hash_of(&document.to_value())].contains(&existing.document_hash) {
         let issue = format!("version {version:?} of {id:?} has another document; give this one a new version");
         return Err(Error::conflict(issue));
     }
@@ -40,7 +40,7 @@ pub(crate) fn add(
 }
 
 /// A version of a definition; by default the newest active one.
-pub(super) fn find(
+pub(crate) fn find(
     tx: &mut dyn Transaction,
     owner: &TenantId,
     id: &DefinitionId,
@@ -76,6 +76,6 @@ pub(crate) fn warnings(
             "version {version:?} has the status {status}; it starts only when a request names it"
         ));
     }
-    warnings.extend(definition.time_warnings(now));
+    warnings.extend(definition.time_warnings(now).map(|warning| warning.message));
     Ok(warnings)
 }

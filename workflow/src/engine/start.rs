@@ -47,7 +47,9 @@ pub(crate) fn requested(
             (stored.version, stored.document_hash, warnings)
         }
     };
-    warnings.extend(request.input_warning());
+    let definition = engine.definition(tx, &document_hash)?;
+    let prepared = definition.prepare_input(request.input.clone());
+    warnings.extend(prepared.iter().flat_map(|prepared| prepared.warnings.clone()));
     if let Some(existing) = workflows::find_by_key(tx, owner, &request.key)? {
         if !request.has_body(&existing.body_hash) {
             return Err(Error::key_reused(format!("workflow {}", existing.id)));
@@ -62,8 +64,7 @@ pub(crate) fn requested(
             false,
         ));
     }
-    let definition = engine.definition(tx, &document_hash)?;
-    let plan = request.plan(definition.id.clone(), version, document_hash);
+    let plan = request.plan(definition.id.clone(), version, document_hash, prepared?.input);
     let mut state = new_state(&plan, &definition);
     let workflow_id = state.id.clone();
     state.chain = link(owner, &plan, &state).admit_or_reject(tx, now)?;
@@ -114,6 +115,13 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
         return Ok(());
     }
     let mut state = new_state(plan, &definition);
+    match definition.prepare_input(plan.input.clone()) {
+        Ok(prepared) => {
+            state.input = prepared.input;
+            warnings.extend(prepared.warnings);
+        }
+        Err(error) => return fail_triggered(engine, tx, task, error.message(), now),
+    }
     state.chain = match link(owner, plan, &state).admit(tx, now)? {
         Ok(chain) => chain,
         Err(limit) => return fail_triggered(engine, tx, task, &limit.report(&plan.cause, &plan.definition_id), now),

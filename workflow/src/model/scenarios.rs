@@ -386,7 +386,13 @@ fn a_stored_expression_beyond_a_bound_fails_only_its_step() {
         call("fine", &[]),
     ];
     let steps = steps.map(|step| with(step, "on_failure", "continue"));
-    let mut run = Run::of(Definition::stored(&json!({ "id": "x", "steps": steps }).into()).unwrap());
+    let mut run = Run::of(
+        Definition::stored(
+            &json!({ "id": "x", "steps": steps }).into(),
+            workflow_document::Level::First,
+        )
+        .unwrap(),
+    );
     for (id, field) in [("deep", "its condition: "), ("large", "its parameters: ")] {
         assert!(
             run.step(id).error.as_ref().unwrap().starts_with(field),

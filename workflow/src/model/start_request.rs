@@ -35,7 +35,7 @@ pub(crate) struct StartPlan {
 #[derive(Debug)]
 pub(crate) struct StartRequest {
     pub(crate) target: Target,
-    input: Json,
+    pub(crate) input: Json,
     pub(crate) key: String,
     cause: Chain,
     body_hash: String,
@@ -99,32 +99,24 @@ impl StartRequest {
         hash == self.body_hash || hash == self.rounded_body_hash
     }
 
-    pub(crate) fn plan(&self, definition_id: DefinitionId, version: String, document_hash: String) -> StartPlan {
+    /// `input` is the request's, with the defaults filled in.
+    pub(crate) fn plan(
+        &self,
+        definition_id: DefinitionId,
+        version: String,
+        document_hash: String,
+        input: Json,
+    ) -> StartPlan {
         StartPlan {
             definition_id,
             version,
             document_hash,
-            input: self.input.clone(),
+            input,
             key: self.key.clone(),
             body_hash: self.body_hash.clone(),
             follows: false,
             cause: self.cause.clone(),
         }
-    }
-
-    /// Any input is allowed, but only an object has fields. A condition on a missing field is false without an error.
-    pub(crate) fn input_warning(&self) -> Option<String> {
-        let kind = match &self.input {
-            Json::Null | Json::Object(_) => return None,
-            Json::String(text) if text.trim_start().starts_with('{') => "a text (is its JSON encoded twice?)",
-            Json::String(_) => "a text",
-            Json::Array(_) => "a list",
-            Json::Number(_) => "a number",
-            Json::Bool(_) => "a boolean",
-        };
-        Some(format!(
-            "input is {kind}, not an object, so every input.NAME is missing"
-        ))
     }
 }
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use workflow_api::definitions::DefinitionVersion;
 use workflow_api::{DefinitionId, DefinitionStatus};
 
+use workflow_document::Level;
 use workflow_document::definition::Definition;
 
 /// Most versions that are listed.
@@ -45,14 +46,14 @@ impl VersionRow {
     }
 }
 
-/// Stores a document once, and returns its hash.
+/// Stores a document once, and returns its key: its hash, with the level of the language.
 pub(crate) fn put_document(
     tx: &mut dyn Transaction,
     vault: &Vault,
     document: &Json,
     now: Timestamp,
 ) -> Result<String, DbError> {
-    let hash = hash_of(document);
+    let hash = Level::CURRENT.key(&hash_of(document));
     tx.execute(
         "INSERT INTO workflow_documents (hash, document, used_at) VALUES ($1, $2, $3)
          ON CONFLICT (hash) DO UPDATE SET used_at = excluded.used_at",
@@ -66,7 +67,7 @@ pub(crate) fn document(tx: &mut dyn Transaction, vault: &Vault, hash: &str) -> R
     found.map(|document| vault.open_json(document)).transpose()
 }
 
-/// Stores an active version. False if the version exists.
+/// Stores a version. False if the version exists.
 pub(crate) fn insert(
     tx: &mut dyn Transaction,
     owner: &TenantId,
@@ -88,7 +89,7 @@ pub(crate) fn insert(
         owner,
         id: &definition.id,
         version: &definition.version,
-        status: DefinitionStatus::Active,
+        status: definition.status,
         document_hash,
         trigger_event: definition.trigger.as_ref().map(|trigger| trigger.event.as_str()),
         created_at: now,

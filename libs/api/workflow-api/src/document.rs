@@ -3,6 +3,8 @@
 //! The server does not deserialize documents into these types, because it warns of mistakes that serde would reject or ignore. Its
 //! parser takes the names of the fields, the keywords and the limits from here. The first keyword of an enum is its default.
 
+use std::collections::BTreeMap;
+
 use api_common::checks::NAME_MAX;
 use api_common::named_enum;
 use expr::Json;
@@ -11,6 +13,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::ids::{DefinitionId, LINE_PATTERN, NAME_PATTERN, ServiceName, StepId};
+use crate::inputs::Input;
+use crate::status::DefinitionStatus;
 
 /// Most steps of a workflow.
 pub const STEPS_MAX: usize = 200;
@@ -37,23 +41,34 @@ pub fn field_names<T: DeserializeOwned>() -> &'static [&'static str] {
 #[schemars(rename = "Definition")]
 #[schemars(extend("examples" = [{"id": "hello", "steps": [{"id": "look", "service": "gateway", "action": "GET stats"}]}]))]
 pub struct Document {
+    /// Tells an editor where the JSON Schema is. The server ignores it.
+    #[serde(rename = "$schema")]
+    pub schema: Option<String>,
+    /// The name of the workflow.
     #[schemars(required, length(max = NAME_MAX), pattern(NAME_PATTERN), example = &"two-legs")]
     pub id: Option<DefinitionId>,
     #[schemars(skip)]
     pub name: Option<DefinitionId>,
     /// By default 1.
     pub version: Option<Version>,
+    /// The status with which it is stored; by default `active`. Any other version starts only when it is named.
+    pub status: Option<DefinitionStatus>,
+    /// What the workflow does, for readers of the document.
     #[schemars(length(max = DESCRIPTION_MAX))]
     pub description: Option<String>,
     /// The workflow fails after running for this long.
     #[schemars(example = &"30d")]
     pub timeout: Option<TimeSpan>,
+    /// The inputs by name. Expressions can then read only these, and each start is checked against them.
+    pub inputs: Option<BTreeMap<String, Input>>,
     pub trigger: Option<Trigger>,
     #[schemars(length(min = 1, max = STEPS_MAX))]
     pub steps: Vec<Step>,
     /// Only in a request that starts the document.
     #[serde(default)]
     pub input: Json,
+    /// Only in a request: check it, but store and start nothing.
+    pub dry_run: Option<bool>,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]

@@ -9,11 +9,13 @@
 )]
 
 pub mod bulk;
+pub mod checks;
 pub mod children;
 pub mod definitions;
 pub mod document;
 pub mod events;
 mod ids;
+pub mod inputs;
 pub mod services;
 pub mod statistics;
 mod status;

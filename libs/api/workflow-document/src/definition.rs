@@ -2,18 +2,25 @@
 
 use std::time::Duration;
 
+use api_common::Finding;
 use clock::Timestamp;
 use expr::{Condition, Template};
 use workflow_api::document::Role;
-use workflow_api::{DefinitionId, ServiceName, StepId};
+use workflow_api::{DefinitionId, DefinitionStatus, ServiceName, StepId};
+
+use crate::inputs::Inputs;
+use crate::wording::finding;
 
 /// A workflow.
 #[derive(Debug)]
 pub struct Definition {
     pub id: DefinitionId,
     pub version: String,
+    /// The status with which it is stored.
+    pub status: DefinitionStatus,
     /// The workflow fails after running for this long.
     pub timeout: Duration,
+    pub inputs: Inputs,
     pub steps: Vec<Step>,
     /// The indexes of all steps, each after those that it depends on.
     pub sorted: Vec<usize>,
@@ -24,13 +31,28 @@ pub struct Definition {
 
 /// Where a document comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
+pub enum Source {
     /// A request to store it as a definition.
     Definition,
     /// A request to run it once.
     Inline,
+    /// A check. The document may be meant for either.
+    Check,
     /// The database. It was accepted once, so it loads whatever is wrong with it.
     Stored,
+}
+
+/// A field that names something that only the server knows.
+#[derive(Debug, Clone)]
+pub struct Reference {
+    pub referent: Referent,
+    pub field: String,
+    pub step: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Referent {
+    Service(ServiceName),
 }
 
 /// The event that starts a workflow, which becomes its input.
@@ -144,7 +166,7 @@ impl Kind {
 
 impl Definition {
     /// Warnings about the fixed times that a workflow cannot wait for if it starts at `now`.
-    pub fn time_warnings(&self, now: Timestamp) -> impl Iterator<Item = String> {
+    pub fn time_warnings(&self, now: Timestamp) -> impl Iterator<Item = Finding> {
         self.steps.iter().enumerate().filter_map(move |(number, step)| {
             let Kind::Wait(Time::At { fixed: Some(at), .. }) = &step.kind else {
                 return None;
@@ -157,7 +179,11 @@ impl Definition {
             } else {
                 return None;
             };
-            Some(format!("steps[{number}].at {issue} (step {:?})", step.id))
+            let field = format!("steps[{number}].at");
+            Some(Finding {
+                step: Some(step.id.to_string()),
+                ..finding(&field, format!("{field} {issue} (step {:?})", step.id))
+            })
         })
     }
 

@@ -1,11 +1,24 @@
 //! The language of workflows. The service and `dronedispatch workflow check` read documents with it, so they agree.
 //!
+//! - [`read`]: JSON or YAML text, with the position of each value
+//! - [`Review`], [`check`]: all errors and warnings of a document
 //! - `definition`: checked documents; `parse`: reads them; `graph`: the order of their steps
+//! - `inputs`: declared inputs, and the check of a start
+//! - [`Level`]: what a stored document means
 //! - `size`: the limits of JSON
 
 #![allow(missing_docs, reason = "fields have the names that docs/workflows.md explains")]
 
 pub mod definition;
 mod graph;
+pub mod inputs;
+mod level;
 mod parse;
+mod read;
+mod review;
 pub mod size;
+mod wording;
+
+pub use level::Level;
+pub use read::{Located, Positions, decode, read, read_yaml};
+pub use review::{Review, check, check_with_input};

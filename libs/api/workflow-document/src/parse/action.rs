@@ -1,9 +1,8 @@
 //! Reads the `action` of a call: a method and a path.
 
-use error::Result;
-
 use super::expressions::fixed_text;
 use super::fields::{Fields, quoted};
+use super::findings::Result;
 
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 const EXPECTED: &str = "a method and a path, such as POST deliveries";
@@ -22,27 +21,27 @@ pub(super) fn parse<'a>(fields: &Fields<'a>) -> Result<(&'static str, &'a str)> 
     if path == action {
         let is_word = first.chars().all(|letter| letter.is_alphabetic() || letter == ':');
         if action.is_empty() || METHODS.contains(&action) {
-            reject(&format!("has no path; expected {EXPECTED}"))?;
+            reject(&format!("has no path; expected {EXPECTED}"));
         } else if !rest.is_empty() && is_word {
-            reject(&format!("has an unknown method; expected {}", METHODS.join(", ")))?;
+            reject(&format!("has an unknown method; expected {}", METHODS.join(", ")));
         } else if first
             .split(['/', ':'])
             .next()
             .is_some_and(|word| METHODS.contains(&word))
         {
-            reject("needs a space between method and path")?;
+            reject("needs a space between method and path");
         }
     }
-    let other_method = fields.get("method").and_then(|given| given.as_str());
+    let other_method = fields.written("method").and_then(|given| given.as_str());
     if other_method.is_some_and(|other| !other.eq_ignore_ascii_case(method)) {
         let issue = format!("has no effect, so the call would be a {method}; begin the action with the method");
-        fields.reject("method", issue)?;
+        fields.reject("method", issue);
     }
     let fixed = fixed_text(path);
     if fixed.starts_with("http://") || fixed.starts_with("https://") {
-        reject("is a URL; expected a path below the URL of the service")?;
+        reject("is a URL; expected a path below the URL of the service");
     } else if fixed.split(['/', '?']).any(|segment| matches!(segment, "." | "..")) {
-        reject("leads out of the URL of the service")?;
+        reject("leads out of the URL of the service");
     } else if fixed.contains('#') {
         warn("has a #, after which nothing is sent; write %23");
     } else if fixed

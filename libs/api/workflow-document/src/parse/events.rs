@@ -2,12 +2,13 @@
 
 use api_common::checks::{KEY_MAX, is_line};
 use api_common::nearest;
-use error::Result;
 use expr::Json;
 use workflow_api::{WorkflowStatus, document};
 
-use super::expressions::{check_event_input, compile_condition, fixed_text};
+use super::compile;
+use super::expressions::{check_trigger_path, fixed_text};
 use super::fields::{Fields, quoted};
+use super::findings::Result;
 use super::names::check_part;
 use crate::definition::Trigger;
 use workflow_api::events::END_PREFIX;
@@ -24,10 +25,19 @@ const DELIVERY_EVENTS: [&str; 7] = [
 ];
 
 pub(super) fn trigger(fields: &Fields<'_>) -> Result<Trigger> {
-    check_part::<document::Trigger>(fields)?;
-    if fields.is_set("key") {
-        fields.reject("key", "has no effect in a trigger; compare input.key in its condition")?;
+    check_part::<document::Trigger>(fields);
+    if fields.is_written("key") {
+        fields.reject("key", "has no effect in a trigger; compare input.key in its condition");
     }
+    let event = trigger_event(fields);
+    let condition = compile::condition(fields, "condition", &["input"], &check_trigger_path);
+    Ok(Trigger {
+        event: event?.to_owned(),
+        condition: condition?,
+    })
+}
+
+fn trigger_event<'a>(fields: &Fields<'a>) -> Result<&'a str> {
     let event = fields.required("event", "the name of an event")?;
     if !is_line(event, KEY_MAX) {
         return Err(fields.invalid("event", format!("{}; expected the name of an event", quoted(event))));
@@ -36,25 +46,16 @@ pub(super) fn trigger(fields: &Fields<'_>) -> Result<Trigger> {
         fields.reject(
             "event",
             format!("{} is not filled in; expected a fixed name", quoted(event)),
-        )?;
+        );
     }
-    check_name(fields, event)?;
-    let condition = compile_condition(fields, "condition", &["input"])?;
-    for path in condition.iter().flat_map(|condition| condition.paths()) {
-        if let Some(issue) = check_event_input(path.segments()) {
-            fields.reject("condition", issue)?;
-        }
-    }
-    Ok(Trigger {
-        event: event.to_owned(),
-        condition,
-    })
+    check_name(fields, event);
+    Ok(event)
 }
 
 /// Checks `event` and `key` of an `event_wait`.
-pub(super) fn check_wait(fields: &Fields<'_>) -> Result<()> {
+pub(super) fn check_wait(fields: &Fields<'_>) {
     if let Some(event) = fields.get("event").and_then(Json::as_str) {
-        check_name(fields, event)?;
+        check_name(fields, event);
     }
     if let Some(key) = fields.get("key").and_then(Json::as_str) {
         if fixed_text(key).contains('*') {
@@ -72,11 +73,10 @@ pub(super) fn check_wait(fields: &Fields<'_>) -> Result<()> {
             );
         }
     }
-    Ok(())
 }
 
 /// Finds names that no event will have.
-fn check_name(fields: &Fields<'_>, event: &str) -> Result<()> {
+fn check_name(fields: &Fields<'_>, event: &str) {
     let (fixed, shown) = (fixed_text(event), quoted(event));
     if fixed.contains('*') {
         return fields.reject(
@@ -86,7 +86,7 @@ fn check_name(fields: &Fields<'_>, event: &str) -> Result<()> {
     }
     if fixed.contains([',', '|']) || fixed.trim() != fixed {
         fields.warn("event", format!("{shown} is taken as the exact name of one event"));
-        return Ok(());
+        return;
     }
     let ends = WorkflowStatus::ENDED.map(WorkflowStatus::name);
     for (prefix, endings) in [("delivery_", &DELIVERY_EVENTS[..]), (END_PREFIX, &ends)] {
@@ -105,5 +105,4 @@ fn check_name(fields: &Fields<'_>, event: &str) -> Result<()> {
             );
         }
     }
-    Ok(())
 }

@@ -1,18 +1,19 @@
 //! Compiles the expressions of a step, and finds those that read a value that is never there, or only by chance.
 
-use error::Result;
 use expr::{Condition, Json, Path, Template};
 use workflow_api::StepStatus;
 use workflow_api::document::StepType;
 
+use super::compile::{self, Site};
 use super::fields::{Fields, quoted, suggestion};
+use super::findings::Result;
 use super::outline::Outline;
-use crate::definition::Source;
+use crate::inputs::OF_EVENT;
+use crate::read::Pointer;
 
-/// The fields of `steps.ID`, of the result of a human task, and of the input that a trigger gives.
+/// The fields of `steps.ID`, and of the result of a human task.
 const OF_STEP: &[&str] = &["result", "output", "status"];
 const OF_DECISION: &[&str] = &["decision", "by", "data"];
-const OF_EVENT: &[&str] = &["id", "event", "key", "data"];
 
 /// When an expression is evaluated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,33 +41,24 @@ impl Expressions<'_> {
     }
 
     pub(super) fn condition(&self, field: &str) -> Result<Option<Condition>> {
-        let condition = compile_condition(self.fields, field, &self.names())?;
-        for path in condition.iter().flat_map(Condition::paths) {
-            self.check_path(field, &path)?;
-        }
+        let check_path = |site: &Site<'_>, path: &Path| self.check_path(site, path);
+        let condition = compile::condition(self.fields, field, &self.names(), &check_path);
         let text = self.fields.get(field).and_then(Json::as_str).unwrap_or_default();
         let known: Vec<&str> = StepStatus::ALL.iter().map(|status| status.name()).collect();
         for status in compared_statuses(text).filter(|status| !known.contains(status)) {
-            let (hint, status) = (suggestion(status, &known), quoted(status));
-            self.fields.warn(
-                field,
-                format!("compares with {status}, which is never the status of a step{hint}"),
+            let hint = suggestion(status, &known);
+            let issue = format!(
+                "compares with {}, which is never the status of a step{hint}",
+                quoted(status)
             );
+            self.fields.pointing(Pointer::word(status)).warn(field, issue);
         }
-        Ok(condition)
+        condition
     }
 
     pub(super) fn template(&self, field: &str, json: &Json) -> Result<Template> {
-        let template = match self.fields.source() {
-            Source::Stored => Template::stored(json),
-            _ => Template::from_json(json, &self.names()).map_err(|error| self.fields.invalid(field, error))?,
-        };
-        if let Some(defect) = template.defect() {
-            self.fields.warn(field, format!("cannot be evaluated: {defect}"));
-        }
-        for path in template.paths() {
-            self.check_path(field, &path)?;
-        }
+        let check_path = |site: &Site<'_>, path: &Path| self.check_path(site, path);
+        let template = compile::template(self.fields, field, json, &self.names(), &check_path)?;
         if let Some(text) = unfilled(json) {
             let issue = format!(
                 "has {}, which is sent as it stands; only ${{…}} in a value is filled in",
@@ -87,88 +79,89 @@ impl Expressions<'_> {
         text.map(|text| self.template(field, &text.into())).transpose()
     }
 
-    fn check_path(&self, field: &str, path: &Path) -> Result<()> {
-        let segments: Vec<&str> = path.segments().iter().map(String::as_str).collect();
+    fn check_path(&self, site: &Site<'_>, path: &Path) {
+        let all = path.segments();
+        let segments: Vec<&str> = all.iter().map(String::as_str).collect();
         let issue = match segments.as_slice() {
-            ["steps", id, rest @ ..] => return self.check_step(field, id, rest),
+            ["input", ..] => return check_input(site, path, self.outline.has_trigger),
+            ["steps", id, rest @ ..] => return self.check_step(site, all, id, rest),
             ["workflow", name, ..] => unknown_field("workflow", name, &["id"]),
-            ["result", name, ..] if self.outline.types[self.step] == StepType::HumanTask => {
+            ["result", name, ..] if self.outline.types[self.step] == Some(StepType::HumanTask) => {
                 unknown_field("result", name, OF_DECISION)
             }
             _ => None,
         };
-        // A request may start the definition too, with any input.
-        if let Some(issue) = check_event_input(path.segments()).filter(|_| self.outline.has_trigger) {
-            self.fields
-                .warn(field, format!("{issue}, as long as the trigger starts the workflow"));
+        if let Some(issue) = issue {
+            site.reject(&all[..2], issue);
         }
-        issue.map_or(Ok(()), |issue| self.fields.reject(field, issue))
     }
 
     /// Checks a path that begins with `steps.ID` and continues with `rest`.
-    fn check_step(&self, field: &str, id: &str, rest: &[&str]) -> Result<()> {
+    fn check_step(&self, site: &Site<'_>, path: &[String], id: &str, rest: &[&str]) {
         let Outline { ids, types, graph, .. } = self.outline;
+        let reject = |length: usize, issue: String| site.reject(&path[..length], issue);
         let Some(other) = ids.iter().position(|known| *known == id) else {
-            let issue = format!(
-                "reads the step {}, which does not exist{}",
-                quoted(id),
-                suggestion(id, ids)
-            );
-            return self.fields.reject(field, issue);
+            let (id, hint) = (quoted(id), suggestion(id, ids));
+            return reject(2, format!("reads the step {id}, which does not exist{hint}"));
         };
         let misspelt = match (rest, types[other]) {
-            (["result" | "output", name, ..], StepType::HumanTask) => {
-                unknown_field(&format!("steps.{id}.result"), name, OF_DECISION)
+            (["result" | "output", name, ..], Some(StepType::HumanTask)) => {
+                unknown_field(&format!("steps.{id}.result"), name, OF_DECISION).map(|issue| (4, issue))
             }
-            (["result" | "output", ..], StepType::Wait) => {
-                Some(format!("reads the result of {id:?}, but a wait has none"))
+            (["result" | "output", ..], Some(StepType::Wait)) => {
+                Some((3, format!("reads the result of {id:?}, but a wait has none")))
             }
-            (["status", _, ..], _) => Some(format!("reads a field of steps.{id}.status, which is a text")),
-            ([name, ..], _) => unknown_field(&format!("steps.{id}"), name, OF_STEP),
+            (["status", _, ..], _) => Some((4, format!("reads a field of steps.{id}.status, which is a text"))),
+            ([name, ..], _) => unknown_field(&format!("steps.{id}"), name, OF_STEP).map(|issue| (3, issue)),
             ([], _) => None,
         };
-        if let Some(issue) = misspelt {
-            return self.fields.reject(field, issue);
+        if let Some((length, issue)) = misspelt {
+            return reject(length, issue);
         }
         if self.moment == Moment::Undo || graph.depends(self.step, other) {
-            return Ok(());
+            return;
         }
         if other == self.step {
             let issue =
                 format!("reads steps.{id} before that step has ended; until and expect have its result as \"result\"");
-            return self.fields.reject(field, issue);
+            return reject(2, issue);
+        }
+        if !self.outline.knows_ancestors(self.step) {
+            return;
         }
         if graph.depends(other, self.step) {
-            return self
-                .fields
-                .reject(field, format!("reads the step {id:?}, which runs only after this one"));
+            return reject(2, format!("reads the step {id:?}, which runs only after this one"));
         }
         let issue = format!("reads the step {id:?}, which may not have ended by then; add it to depends_on");
-        self.fields.warn(field, issue);
-        Ok(())
+        site.warn(&path[..2], issue);
     }
 }
 
-/// Compiles the condition in `field`, which may use `names`.
-pub(super) fn compile_condition(fields: &Fields<'_>, field: &str, names: &[&str]) -> Result<Option<Condition>> {
-    let Some(text) = fields.typed(field, "an expression in a text", Json::as_str)? else {
-        return Ok(None);
-    };
-    let condition = match fields.source() {
-        Source::Stored => Condition::stored(text),
-        _ => {
-            Condition::new(text, names).map_err(|error| fields.invalid(field, format!("{}: {error}", quoted(text))))?
+/// Checks a path that begins with `input`.
+pub(super) fn check_input(site: &Site<'_>, path: &Path, has_trigger: bool) {
+    let (context, segments) = (site.fields.context, path.segments());
+    context.input_paths.borrow_mut().insert(path.clone());
+    if let Some(shape) = context.input.get() {
+        let is_of_event = has_trigger && segments.get(1).is_some_and(|name| OF_EVENT.contains(&name.as_str()));
+        match shape.follow(segments) {
+            Err((wrong, issue)) if wrong > 1 || !is_of_event => site.reject(&segments[..=wrong], issue),
+            _ => {}
         }
-    };
-    if let Some(defect) = condition.defect() {
-        fields.warn(field, format!("cannot be evaluated: {defect}"));
-    } else if text.contains("${") {
-        fields.warn(
-            field,
-            "has ${…}, which is not filled in here; write the expression without it",
+    } else if let Some(issue) = check_event_input(segments).filter(|_| has_trigger) {
+        // A request may start the definition too, with any input.
+        site.warn(
+            &segments[..2],
+            format!("{issue}, as long as the trigger starts the workflow"),
         );
     }
-    Ok(Some(condition))
+}
+
+/// Checks a path in the condition of a trigger, whose input is the event without defaults.
+pub(super) fn check_trigger_path(site: &Site<'_>, path: &Path) {
+    match check_event_input(path.segments()) {
+        Some(issue) => site.reject(&path.segments()[..2], issue),
+        None => check_input(site, path, true),
+    }
 }
 
 /// The texts in `steps.ID.status == '…'` and `steps.ID.status != '…'`. Other forms of comparison are not found.
@@ -190,7 +183,7 @@ fn compared_statuses(condition: &str) -> impl Iterator<Item = &str> {
 }
 
 /// What is wrong with a path, if the input is an event.
-pub(super) fn check_event_input(segments: &[String]) -> Option<String> {
+fn check_event_input(segments: &[String]) -> Option<String> {
     match segments {
         [input, name, ..] if input == "input" => unknown_field("input", name, OF_EVENT),
         _ => None,
@@ -233,19 +226,11 @@ fn unfilled(json: &Json) -> Option<&str> {
 
 /// A template's text with `_` in place of each `${…}`.
 pub(super) fn fixed_text(text: &str) -> String {
-    let (mut fixed, mut depth) = (String::new(), 0_usize);
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
-        match letter {
-            '$' if depth == 0 && letters.next_if_eq(&'{').is_some() => {
-                fixed.push('_');
-                depth = 1;
-            }
-            _ if depth == 0 => fixed.push(letter),
-            '{' => depth += 1,
-            '}' => depth -= 1,
-            _ => {}
-        }
+    let (mut fixed, mut rest) = (String::new(), text);
+    for (written, _) in compile::placeholders(text) {
+        let (before, after) = rest.split_once(written).unwrap_or_default();
+        fixed.extend([before, "_"]);
+        rest = after;
     }
-    fixed
+    fixed + rest
 }

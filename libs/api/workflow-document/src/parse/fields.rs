@@ -1,81 +1,84 @@
 //! Typed access to the fields of a document. Every error and warning names the field, and the step that it belongs to.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
 use api_common::checks::check_name;
-use api_common::nearest;
-use error::{Error, Result};
-use expr::Json;
+use api_common::{Finding, nearest};
+use error::Error;
+use expr::{Json, Path};
 
-use crate::definition::Source;
+use super::findings::{Findings, Reported, Result};
+use crate::definition::{Reference, Referent, Source};
+use crate::inputs::Shape;
+use crate::level::Level;
+use crate::read::Pointer;
+use crate::wording::shortened;
+pub(super) use crate::wording::{quoted, suggestion};
 
 /// Longest time that a document may ask for.
 const TIME_MAX_MS: f64 = 366.0 * 86_400_000.0;
-/// Most warnings about one document. Further ones are only counted.
-const WARNINGS_MAX: usize = 100;
-/// Most characters of a name or value that a message quotes.
-const QUOTED_MAX: usize = 100;
+/// Stands in for a value that should be an object.
+static NO_FIELDS: BTreeMap<String, Json> = BTreeMap::new();
 
-/// The warnings about one document.
-pub(super) struct Findings {
+/// What all parts of one document share while it is read.
+pub(super) struct Context {
     source: Source,
-    warnings: RefCell<Vec<String>>,
-    left_out: Cell<usize>,
+    level: Level,
+    pub(super) errors: RefCell<Findings>,
+    pub(super) warnings: RefCell<Findings>,
+    /// The declared input. It is read before any expression.
+    pub(super) input: OnceCell<Shape>,
+    /// The paths below `input` that expressions read.
+    pub(super) input_paths: RefCell<BTreeSet<Path>>,
+    pub(super) references: RefCell<Vec<Reference>>,
 }
 
-impl Findings {
-    pub(super) fn new(source: Source) -> Self {
+impl Context {
+    pub(super) fn new(source: Source, level: Level) -> Self {
         Self {
             source,
+            level,
+            errors: RefCell::default(),
             warnings: RefCell::default(),
-            left_out: Cell::new(0),
+            input: OnceCell::new(),
+            input_paths: RefCell::default(),
+            references: RefCell::default(),
         }
-    }
-
-    fn add(&self, text: String) {
-        let mut warnings = self.warnings.borrow_mut();
-        if warnings.contains(&text) {
-            return;
-        }
-        if warnings.len() < WARNINGS_MAX {
-            warnings.push(text);
-        } else {
-            self.left_out.set(self.left_out.get() + 1);
-        }
-    }
-
-    pub(super) fn warnings(&self) -> Vec<String> {
-        let (mut warnings, left_out) = (self.warnings.take(), self.left_out.get());
-        warnings.extend((left_out > 0).then(|| format!("{left_out} more warnings are not shown")));
-        warnings
     }
 }
 
-/// An object in a document. A field that is null counts as absent.
+/// An object in a document. A field that is null counts as absent, and so does one that the document's level does not have.
+#[derive(Clone)]
 pub(super) struct Fields<'a> {
     object: &'a BTreeMap<String, Json>,
     /// What stands before the names of its fields in messages, such as `steps[2].retry.`.
     prefix: String,
     /// The id of the step that it is, or is part of.
     pub(super) step: Option<&'a str>,
-    findings: &'a Findings,
+    /// The only names that it has at an earlier level.
+    level_names: Option<&'static [&'static str]>,
+    /// What findings point at, unless it is their field.
+    pointer: Option<Pointer>,
+    pub(super) context: &'a Context,
 }
 
 impl<'a> Fields<'a> {
-    pub(super) fn root(document: &'a Json, findings: &'a Findings) -> Result<Self> {
-        let Json::Object(object) = document else {
-            let issue = format!("{}; expected an object", shortened(&document.to_string()));
-            return Err(Error::invalid("document", issue));
-        };
-        Ok(Self {
-            object,
+    pub(super) fn root(document: &'a Json, context: &'a Context) -> Result<Self> {
+        let root = Self {
+            object: document.as_object().unwrap_or(&NO_FIELDS),
             prefix: String::new(),
             step: None,
-            findings,
-        })
+            level_names: context.level.names_in("document"),
+            pointer: None,
+            context,
+        };
+        if !document.is_object() {
+            return Err(root.unexpected("document", document, "an object"));
+        }
+        Ok(root)
     }
 
     /// The fields of `json`, which is the value of `field`.
@@ -85,77 +88,136 @@ impl<'a> Fields<'a> {
         };
         Ok(Self {
             object,
-            prefix: format!("{}{field}.", self.prefix),
+            prefix: format!("{}.", self.path(field)),
             step: self.step,
-            findings: self.findings,
+            level_names: self.context.level.names_in(field),
+            pointer: None,
+            context: self.context,
         })
     }
 
-    pub(super) fn source(&self) -> Source {
-        self.findings.source
+    /// The same object, whose findings point at something other than their field.
+    pub(super) fn pointing(&self, pointer: Pointer) -> Self {
+        Self {
+            pointer: Some(pointer),
+            ..self.clone()
+        }
     }
 
+    pub(super) fn source(&self) -> Source {
+        self.context.source
+    }
+
+    /// The names of all its fields, known or not.
     pub(super) fn names(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         self.object.keys().map(String::as_str)
     }
 
+    /// False for a name that came after the document's level.
+    pub(super) fn level_has(&self, field: &str) -> bool {
+        self.level_names.is_none_or(|names| names.contains(&field))
+    }
+
     pub(super) fn get(&self, field: &str) -> Option<&'a Json> {
+        self.written(field).filter(|_| self.level_has(field))
+    }
+
+    /// A field that need not be part of the language.
+    pub(super) fn written(&self, field: &str) -> Option<&'a Json> {
         self.object.get(field).filter(|json| !json.is_null())
     }
 
     /// Whether a field asks for something: it is there, and is not `false`.
     pub(super) fn is_set(&self, field: &str) -> bool {
-        self.get(field).is_some_and(|json| json.as_bool() != Some(false))
+        self.level_has(field) && self.is_written(field)
     }
 
-    fn in_step(&self, issue: impl Display) -> String {
-        match self.step {
-            Some(step) => format!("{issue} (step {step:?})"),
-            None => issue.to_string(),
+    /// Like [`is_set`](Self::is_set), for a field that need not be part of the language.
+    pub(super) fn is_written(&self, field: &str) -> bool {
+        self.written(field).is_some_and(|json| json.as_bool() != Some(false))
+    }
+
+    pub(super) fn error_count(&self) -> usize {
+        self.context.errors.borrow().count()
+    }
+
+    /// Whether further errors would not be shown. Long loops stop then.
+    pub(super) fn has_enough_errors(&self) -> bool {
+        self.context.errors.borrow().left_out > 0
+    }
+
+    fn path(&self, field: &str) -> String {
+        format!("{}{}", self.prefix, shortened(field))
+    }
+
+    fn record(&self, findings: &RefCell<Findings>, field: &str, issue: &str, pointer: Pointer) {
+        let field = self.path(field);
+        let message = match self.step {
+            Some(step) => format!("{field}{issue} (step {})", quoted(step)),
+            None => format!("{field}{issue}"),
+        };
+        let finding = Finding {
+            field,
+            step: self.step.map(str::to_owned),
+            message,
+            line: None,
+            column: None,
+        };
+        findings
+            .borrow_mut()
+            .add(finding, self.pointer.clone().unwrap_or(pointer));
+    }
+
+    /// Records a mistake that no release has accepted.
+    pub(super) fn invalid(&self, field: &str, issue: impl Display) -> Reported {
+        self.record(&self.context.errors, field, &format!(": {issue}"), Pointer::Value);
+        Reported
+    }
+
+    /// Records a mistake that stored documents may have. For those it is a warning.
+    pub(super) fn reject(&self, field: &str, issue: impl Display) {
+        if self.source() == Source::Stored {
+            self.warn(field, issue);
+        } else {
+            self.record(&self.context.errors, field, &format!(": {issue}"), Pointer::Name);
         }
-    }
-
-    /// The error for a mistake that no release has accepted.
-    pub(super) fn invalid(&self, field: &str, issue: impl Display) -> Error {
-        Error::invalid(format!("{}{}", self.prefix, shortened(field)), self.in_step(issue))
-    }
-
-    /// Rejects a mistake that stored documents may have. For those it is a warning.
-    pub(super) fn reject(&self, field: &str, issue: impl Display) -> Result<()> {
-        if self.source() != Source::Stored {
-            return Err(self.invalid(field, issue));
-        }
-        self.warn(field, issue);
-        Ok(())
     }
 
     /// Adds a warning. `issue` continues a sentence that begins with the field's name.
     pub(super) fn warn(&self, field: &str, issue: impl Display) {
-        let text = format!("{}{} {}", self.prefix, shortened(field), self.in_step(issue));
-        self.findings.add(text);
+        self.record(&self.context.warnings, field, &format!(" {issue}"), Pointer::Name);
     }
 
-    pub(super) fn unexpected(&self, field: &str, given: &Json, expected: &str) -> Error {
+    /// Notes that `field` names something that only the server knows.
+    pub(super) fn refer(&self, field: &str, referent: Referent) {
+        self.context.references.borrow_mut().push(Reference {
+            referent,
+            field: self.path(field),
+            step: self.step.map(str::to_owned),
+        });
+    }
+
+    pub(super) fn unexpected(&self, field: &str, given: &Json, expected: &str) -> Reported {
         self.invalid(field, format!("{}; expected {expected}", shortened(&given.to_string())))
     }
 
-    pub(super) fn missing(&self, field: &str, expected: &str) -> Error {
-        let misspelt = self
-            .names()
-            .find(|name| *name != field && nearest(name, &[field]).is_some());
-        let hint = misspelt.map(|name| format!("; is {} misspelt?", quoted(name)));
-        self.invalid(
-            field,
-            format!("missing; expected {expected}{}", hint.unwrap_or_default()),
-        )
+    /// Records that a field is missing. If it is misspelt, the error replaces the warning about the unknown name.
+    pub(super) fn missing(&self, field: &str, expected: &str) -> Reported {
+        let is_misspelt = |name: &&str| *name != field && nearest(name, &[field]).is_some();
+        let Some(name) = self.names().find(is_misspelt) else {
+            return self.invalid(field, format!("missing; expected {expected}"));
+        };
+        let path = self.path(name);
+        let is_other = |(warning, _): &(Finding, Pointer)| warning.field != path;
+        self.context.warnings.borrow_mut().kept.retain(is_other);
+        let issue = format!("missing; expected {expected}; is {} misspelt?", quoted(name));
+        self.pointing(Pointer::Other(path)).invalid(field, issue)
     }
 
-    /// Adds the place in the document to the error of a general check.
-    pub(super) fn locate(&self, error: Error) -> Error {
-        match error.field() {
-            Some(field) => self.invalid(field, error.issue()),
-            None => error,
-        }
+    /// Records the error of a general check, with its place in the document.
+    #[expect(clippy::needless_pass_by_value, reason = "it is called in map_err")]
+    pub(super) fn locate(&self, error: Error) -> Reported {
+        self.invalid(error.field().unwrap_or("value"), error.issue())
     }
 
     /// Reads a field with `read`, which gives `None` for a value that is not as `expected`.
@@ -197,9 +259,14 @@ impl<'a> Fields<'a> {
     /// Reads one of several words. The first is the default.
     pub(super) fn choice<T: Copy>(&self, field: &str, choices: &[T], name: fn(T) -> &'static str) -> Result<T> {
         let words: Vec<&str> = choices.iter().copied().map(name).collect();
-        let position = |json: &Json| words.iter().position(|word| json.as_str() == Some(word));
-        let chosen = self.typed(field, &words.join(" or "), position)?;
-        Ok(choices[chosen.unwrap_or(0)])
+        let Some(given) = self.get(field) else {
+            return Ok(choices[0]);
+        };
+        let chosen = words.iter().position(|word| given.as_str() == Some(word));
+        chosen.map(|chosen| choices[chosen]).ok_or_else(|| {
+            let hint = super::names::keyword_hint(given.as_str().unwrap_or_default(), &words);
+            self.unexpected(field, given, &format!("{}{hint}", words.join(" or ")))
+        })
     }
 
     /// Reads `300s`, `5m`, `24h`, `30d` or a number of seconds.
@@ -225,21 +292,4 @@ pub(super) fn duration(json: &Json) -> Option<Duration> {
     (1.0..=TIME_MAX_MS)
         .contains(&ms)
         .then(|| Duration::from_millis(ms as u64))
-}
-
-/// A user's text in quotes, for a message.
-pub(super) fn quoted(text: &str) -> String {
-    format!("{:?}", shortened(text))
-}
-
-fn shortened(text: &str) -> String {
-    match text.char_indices().nth(QUOTED_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
-}
-
-/// The end of a message that names the known name nearest to `name`. Empty if none is near.
-pub(super) fn suggestion(name: &str, known: &[&str]) -> String {
-    nearest(name, known).map_or_else(String::new, |near| format!("; did you mean {near:?}?"))
 }

@@ -5,15 +5,19 @@
 //! warning, and an expression that does not compile fails its step.
 //!
 //! - `fields`: typed access to the fields of an object, with errors that name step and field
+//! - `findings`: collects errors and warnings
 //! - `names`: which fields exist, and which misspellings are rejected
 //! - `outline`: the ids, types and dependencies of all steps
-//! - `step`, `action`, `events`: the parts of a document
-//! - `expressions`: compiles them, and checks what they read
+//! - `step`, `action`, `events`, `inputs`: the parts of a document
+//! - `compile`: compiles expressions; `expressions`: checks what they read
 
 mod action;
+mod compile;
 mod events;
 mod expressions;
 mod fields;
+mod findings;
+mod inputs;
 mod names;
 mod outline;
 mod step;
@@ -21,82 +25,146 @@ mod step;
 mod tests;
 
 use api_common::checks::{is_line, is_short};
-use error::Result;
 use expr::Json;
+use workflow_api::DefinitionStatus;
 use workflow_api::document::{DESCRIPTION_MAX, VERSION_MAX};
 
-use self::fields::{Fields, Findings};
+use self::fields::{Context, Fields};
+use self::findings::{Findings, Result, all};
 use self::outline::{Outline, step_fields};
-use super::definition::{Definition, Source};
-use super::size::{DOCUMENT_MAX, check_size};
+use crate::definition::{Definition, Reference, Source};
+use crate::inputs::Inputs;
+use crate::level::Level;
+use crate::size::{DOCUMENT_MAX, check_size};
 
-impl Definition {
-    /// Reads a document that is to be stored as a definition, also one inside `{"workflow": …}`.
-    pub fn new(document: &Json) -> Result<Self> {
-        parse(document, Source::Definition)
-    }
+/// The statuses of a definition, the default first.
+const STATUSES: [DefinitionStatus; 4] = [
+    DefinitionStatus::Active,
+    DefinitionStatus::Draft,
+    DefinitionStatus::Deprecated,
+    DefinitionStatus::Archived,
+];
 
-    /// Reads the document in a request to start a workflow.
-    pub fn inline(document: &Json) -> Result<Self> {
-        parse(document, Source::Inline)
-    }
+/// What is known about a document, with or without errors.
+pub(crate) struct Parsed {
+    /// Only if there is no error. Its warnings are not filled in yet.
+    pub(crate) definition: Option<Definition>,
+    pub(crate) inputs: Inputs,
+    pub(crate) references: Vec<Reference>,
+    pub(crate) errors: Findings,
+    pub(crate) warnings: Findings,
+}
 
-    /// Reads a document from the database.
-    ///
-    /// # Errors
-    /// No release would have stored it.
-    pub fn stored(document: &Json) -> Result<Self> {
-        parse(document, Source::Stored)
+pub(crate) fn parse(document: &Json, source: Source, level: Level) -> Parsed {
+    let context = Context::new(source, level);
+    let definition = definition(document, &context).ok();
+    let inputs = Inputs {
+        declared: context.input.into_inner(),
+        read: context.input_paths.into_inner(),
+        has_trigger: !document.get("workflow").unwrap_or(document)["trigger"].is_null(),
+    };
+    let (errors, references) = (context.errors.into_inner(), context.references.into_inner());
+    Parsed {
+        definition: definition.filter(|_| errors.count() == 0).map(|definition| Definition {
+            inputs: inputs.clone(),
+            ..definition
+        }),
+        inputs,
+        references,
+        errors,
+        warnings: context.warnings.into_inner(),
     }
 }
 
-fn parse(document: &Json, source: Source) -> Result<Definition> {
-    let findings = Findings::new(source);
+fn definition(document: &Json, context: &Context) -> Result<Definition> {
+    let outer = Fields::root(document, context)?;
     let wrapped = document.get("workflow");
-    if source != Source::Stored {
-        check_size("document", wrapped.unwrap_or(document), DOCUMENT_MAX)?;
+    if outer.source() != Source::Stored {
+        check_document_size(wrapped.unwrap_or(document)).map_err(|error| outer.locate(error))?;
     }
-    let outer = Fields::root(document, &findings)?;
     let fields = match wrapped {
         Some(inner) => {
-            names::check_wrapper(&outer)?;
+            names::check_wrapper(&outer);
             outer.nested("workflow", inner)?
         }
-        None => outer,
+        None => outer.clone(),
     };
-    names::check_document(&fields, wrapped.is_some())?;
-    let label = fields.string("name")?;
-    let id = fields.string("id")?.or(label);
-    let id = fields.name("id", id.ok_or_else(|| fields.missing("id", "a name"))?)?;
-    let version = match fields.get("version") {
-        None => "1".to_owned(),
-        Some(Json::String(version)) if is_line(version, VERSION_MAX) => version.clone(),
-        Some(Json::Number(number)) if is_line(number.as_str(), VERSION_MAX) => number.to_string(),
-        Some(other) => return Err(fields.unexpected("version", other, "a text such as 1.0")),
-    };
-    if !is_short(fields.string("description")?.unwrap_or_default(), DESCRIPTION_MAX) {
-        return Err(fields.invalid("description", format!("it has more than {DESCRIPTION_MAX} characters")));
+    names::check_document(&fields, wrapped.is_some());
+    let (id, version, status) = (id(&fields), version(&fields), status(&outer, &fields));
+    if let Ok(Some(description)) = fields.string("description")
+        && !is_short(description, DESCRIPTION_MAX)
+    {
+        fields.invalid("description", format!("it has more than {DESCRIPTION_MAX} characters"));
     }
-    let step_fields = step_fields(&fields)?;
-    let outline = Outline::new(&fields, &step_fields)?;
-    let steps = step_fields.iter().enumerate();
-    let steps = steps.map(|(number, fields)| step::parse(fields, &outline, number));
-    let steps = steps.collect::<Result<_>>()?;
-    let trigger = fields.object("trigger")?.map(|trigger| events::trigger(&trigger));
-    let trigger = trigger.transpose()?;
-    if trigger.is_some() && source == Source::Inline {
-        fields.warn(
-            "trigger",
-            "has no effect unless the document is stored with POST /workflow-definitions",
-        );
+    if let Some(shape) = inputs::declared(&fields) {
+        context.input.get_or_init(|| shape);
+    }
+    let step_fields = step_fields(&fields);
+    let outline = Outline::new(&fields, step_fields.as_deref().unwrap_or_default());
+    let steps = step_fields.and_then(|step_fields| {
+        let steps = step_fields.iter().enumerate();
+        all(steps.map(|(number, fields)| step::parse(fields, &outline, number)))
+    });
+    let trigger = fields.object("trigger");
+    let trigger = trigger.and_then(|trigger| trigger.as_ref().map(events::trigger).transpose());
+    if fields.source() == Source::Inline {
+        for name in ["trigger", "status"].into_iter().filter(|name| fields.is_set(name)) {
+            fields.warn(
+                name,
+                "has no effect unless the document is stored with POST /workflow-definitions",
+            );
+        }
     }
     Ok(Definition {
-        id: id.into(),
-        version,
+        id: id?.into(),
+        version: version?,
+        status: status?,
         timeout: outline.timeout,
-        steps,
+        inputs: Inputs::default(),
+        steps: steps?,
         sorted: outline.graph.sorted,
-        trigger,
-        warnings: findings.warnings(),
+        trigger: trigger?,
+        warnings: Vec::new(),
     })
+}
+
+/// An `input` among the fields of the document has its own limit.
+fn check_document_size(document: &Json) -> error::Result<()> {
+    if document.get("input").is_none() {
+        return check_size("document", document, DOCUMENT_MAX);
+    }
+    let own = document
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(name, _)| *name != "input");
+    let own = Json::object(own.map(|(name, value)| (name.as_str(), value.clone())));
+    check_size("document", &own, DOCUMENT_MAX)
+}
+
+fn id(fields: &Fields<'_>) -> Result<String> {
+    let (label, id) = (fields.string("name"), fields.string("id"));
+    let id = id?.or(label?);
+    fields.name("id", id.ok_or_else(|| fields.missing("id", "a name"))?)
+}
+
+fn version(fields: &Fields<'_>) -> Result<String> {
+    match fields.get("version") {
+        None => Ok("1".to_owned()),
+        Some(Json::String(version)) if is_line(version, VERSION_MAX) => Ok(version.clone()),
+        Some(Json::Number(number)) if is_line(number.as_str(), VERSION_MAX) => Ok(number.to_string()),
+        Some(other) => Err(fields.unexpected("version", other, "a text such as 1.0")),
+    }
+}
+
+/// The status stands in the document, or beside `workflow`.
+fn status(outer: &Fields<'_>, fields: &Fields<'_>) -> Result<DefinitionStatus> {
+    let read = |fields: &Fields<'_>| fields.choice("status", &STATUSES, DefinitionStatus::name);
+    match (outer.get("status"), fields.get("status")) {
+        (Some(beside), Some(inside)) if beside != inside => {
+            Err(outer.invalid("status", "differs from the status inside \"workflow\""))
+        }
+        (Some(_), _) => read(outer),
+        (None, _) => read(fields),
+    }
 }

@@ -1,12 +1,10 @@
 //! Which fields each part of a document has, and what becomes of the others.
 
 use api_common::nearest;
-use error::Result;
 use serde::de::DeserializeOwned;
-use workflow_api::DefinitionStatus;
 use workflow_api::document::{CommonFields, Document, StepType, field_names};
 
-use super::fields::Fields;
+use super::fields::{Fields, suggestion};
 use crate::definition::Source;
 
 /// Without one of these fields a step starts too early, accepts too much, or is not undone. So a misspelling is rejected.
@@ -22,7 +20,18 @@ const GUARDS: &[&str] = &[
     "key",
     "role",
     "options",
+    "for_each",
+    "max_parallel",
+    "headers",
+    "input",
+    "version",
 ];
+
+/// The same for the document: without one of these fields it would run, be active or lose its input against its author's will.
+const DOCUMENT_GUARDS: &[&str] = &["dry_run", "status", "input", "inputs", "data_subject"];
+
+/// Fields that stand among those of the document, but belong to the request.
+const OF_REQUEST: &[&str] = &["input", "dry_run"];
 
 /// Fields that would hold a step back or undo it. On a type of step that does not have them, they are rejected.
 const HOLDS: &[&str] = &["expect", "until", "compensate", "event", "for", "at", "role"];
@@ -47,105 +56,188 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("attempts", "max_attempts"),
     ("interval", "every"),
     ("duration", "for"),
+    ("loop", "for_each"),
+    ("with_items", "for_each"),
+    ("with_param", "for_each"),
+    ("items", "for_each"),
+    ("each", "for_each"),
+    ("concurrency", "max_parallel"),
+    ("concurrency_limit", "max_parallel"),
+    ("max_concurrency", "max_parallel"),
+    ("parallelism", "max_parallel"),
+    ("tasks", "steps"),
+    ("prompt", "question"),
+    ("cron", "schedule"),
+    ("time_zone", "timezone"),
+    ("tz", "timezone"),
+    ("correlation_id", "business_key"),
+    ("draft", "status"),
+    ("validate_only", "dry_run"),
+    ("preview", "dry_run"),
+    ("simulate", "dry_run"),
+    ("optional", "required"),
 ];
 
-/// The fields of the document itself. `input` stands among them, but belongs to the request.
-fn document_fields() -> Vec<&'static str> {
-    let names = field_names::<Document>().iter().copied();
-    names.filter(|name| *name != "input").collect()
+/// The same for keywords.
+const KEYWORD_SYNONYMS: &[(&str, &str)] = &[
+    ("http", "service_call"),
+    ("call", "service_call"),
+    ("sleep", "wait"),
+    ("delay", "wait"),
+    ("timer", "wait"),
+    ("signal", "event_wait"),
+    ("approval", "human_task"),
+    ("manual", "human_task"),
+    ("child", "workflow"),
+    ("subflow", "workflow"),
+    ("sub_workflow", "workflow"),
+    ("ignore", "continue"),
+];
+
+/// The one of `known` that an unknown name stands for.
+fn meant<'a>(name: &str, known: &[&'a str], synonyms: &[(&str, &'a str)]) -> Option<&'a str> {
+    let letters = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+    let written = letters(name);
+    let mut synonyms = synonyms.iter().filter(|(_, own)| known.contains(own));
+    let synonym = synonyms.find(|(other, _)| letters(other) == written);
+    synonym.map(|(_, own)| *own).or_else(|| nearest(name, known))
+}
+
+/// The end of a message about an unknown keyword.
+pub(super) fn keyword_hint(word: &str, known: &[&str]) -> String {
+    if known.contains(&"service_call") && meant(word, &["for_each"], SYNONYMS).is_some() {
+        return "; a loop is a step with the field for_each".to_owned();
+    }
+    meant(word, known, KEYWORD_SYNONYMS).map_or_else(String::new, |meant| suggestion(meant, known))
 }
 
 /// Checks the fields beside `workflow`.
-pub(super) fn check_wrapper(fields: &Fields<'_>) -> Result<()> {
-    for name in fields.names().filter(|name| *name != "workflow") {
-        if document_fields().contains(&name) {
-            fields.warn(name, "has no effect beside \"workflow\"; put it inside");
-        } else {
-            check_top_level(fields, name, false)?;
+pub(super) fn check_wrapper(fields: &Fields<'_>) {
+    for name in fields.names() {
+        let is_known = field_names::<Document>().contains(&name) && fields.level_has(name);
+        match name {
+            "workflow" => {}
+            "status" | "$schema" if is_known => {}
+            // They are fields of a request to start, too.
+            "business_key" | "data_subject" if is_known && fields.source() != Source::Definition => {}
+            _ if is_known && !OF_REQUEST.contains(&name) => {
+                fields.warn(name, "has no effect beside \"workflow\"; put it inside");
+            }
+            _ => check_top_level(fields, name, false),
         }
     }
-    Ok(())
 }
 
 /// Checks the fields of the document itself.
-pub(super) fn check_document(fields: &Fields<'_>, is_wrapped: bool) -> Result<()> {
-    let known = document_fields();
-    let mut unknown = fields.names().filter(|name| !known.contains(name));
-    unknown.try_for_each(|name| check_top_level(fields, name, is_wrapped))
-}
-
-/// Handles a field that is not the document's, but may be meant for the request.
-fn check_top_level(fields: &Fields<'_>, name: &str, is_wrapped: bool) -> Result<()> {
-    let is_inactive = || {
-        let status = fields.get(name).and_then(|status| status.as_str());
-        status
-            .and_then(DefinitionStatus::from_name)
-            .is_some_and(|status| status != DefinitionStatus::Active)
-    };
-    match (fields.source(), name) {
-        (Source::Inline, "input") if is_wrapped => {
-            fields.reject(name, "has no effect inside \"workflow\"; put it beside")
-        }
-        (Source::Inline, "input") => Ok(()),
-        // Without its input, a workflow would skip the steps whose conditions read it, such as an approval.
-        (Source::Inline, _) => check_unknown(fields, name, field_names::<Document>(), &["input"]),
-        (_, "input") => {
-            fields.warn(name, "has no effect in a definition; give it when a workflow starts");
-            Ok(())
-        }
-        (Source::Definition, "status") if is_inactive() => fields.reject(
-            name,
-            "has no effect, so the version would be active; set it with PUT /workflow-definitions/{id}/{version}",
-        ),
-        _ => check_unknown(fields, name, &document_fields(), &[]),
+pub(super) fn check_document(fields: &Fields<'_>, is_wrapped: bool) {
+    let is_own =
+        |name: &&str| field_names::<Document>().contains(name) && fields.level_has(name) && !OF_REQUEST.contains(name);
+    for name in fields.names().filter(|name| !is_own(name)) {
+        check_top_level(fields, name, is_wrapped);
     }
 }
 
-/// Checks that a step has only the fields of its type.
-pub(super) fn check_step(fields: &Fields<'_>, step_type: StepType) -> Result<()> {
+/// Handles a field that is not the document's, but may be meant for the request.
+fn check_top_level(fields: &Fields<'_>, name: &str, is_wrapped: bool) {
+    match (fields.source(), name) {
+        (Source::Definition | Source::Stored, "input") => {
+            let issue = "has no effect in a definition; give it when a workflow starts, and declare it in \"inputs\"";
+            fields.warn(name, issue);
+        }
+        (_, "input" | "dry_run") if is_wrapped => {
+            fields.reject(name, "has no effect inside \"workflow\"; put it beside");
+        }
+        (_, "input") => {}
+        (Source::Definition | Source::Inline | Source::Check, "dry_run") => {
+            _ = fields.typed(name, "true or false", expr::Json::as_bool);
+        }
+        // A place for YAML anchors.
+        _ if name.starts_with("x-") => {}
+        _ => check_unknown(fields, name, field_names::<Document>(), DOCUMENT_GUARDS),
+    }
+}
+
+/// The fields of steps of all types.
+fn step_names() -> Vec<&'static str> {
+    let of_types = StepType::ALL.iter().flat_map(|step_type| step_type.fields());
+    field_names::<CommonFields>().iter().chain(of_types).copied().collect()
+}
+
+/// Whether a new step has an unknown field that stands for `field`.
+pub(super) fn misspells(fields: &Fields<'_>, field: &str) -> bool {
+    let known = step_names();
+    let mut unknown = fields
+        .names()
+        .filter(|name| !known.contains(name) && fields.is_written(name));
+    fields.source() != Source::Stored && unknown.any(|name| meant(name, &known, SYNONYMS) == Some(field))
+}
+
+/// Checks that a step has only the fields of its type, and returns the type. `None` if an error leaves it in doubt.
+pub(super) fn check_step(fields: &Fields<'_>) -> Option<StepType> {
+    // Its missing id has been reported.
+    fields.names().next()?;
+    let has_type = fields.get("type").is_some();
+    let step_type = fields.choice("type", StepType::ALL, StepType::name).ok();
+    let Some(step_type) = step_type.filter(|_| has_type || !misspells(fields, "type")) else {
+        check_names(fields, &step_names(), GUARDS);
+        return None;
+    };
     let known = [field_names::<CommonFields>(), step_type.fields()].concat();
-    for name in fields.names().filter(|name| !known.contains(name)) {
-        let owners = StepType::ALL
-            .iter()
-            .copied()
-            .filter(|other| other.fields().contains(&name));
-        let owners: Vec<&str> = owners.map(StepType::name).collect();
-        if owners.is_empty() {
-            check_unknown(fields, name, &known, GUARDS)?;
+    let lacks_type = !has_type && !fields.is_set("service") && !fields.is_set("action");
+    for name in fields
+        .names()
+        .filter(|name| !known.contains(name) || !fields.level_has(name))
+    {
+        let owners = StepType::ALL.iter().filter(|other| other.fields().contains(&name));
+        let owners: Vec<&str> = owners.map(|other| other.name()).collect();
+        if owners.is_empty() || !fields.level_has(name) {
+            check_unknown(fields, name, &known, GUARDS);
         } else if fields.is_set(name) {
             let (own, owners) = (step_type.name(), owners.join(" or "));
             let issue = format!("has no effect in a step of type {own}; it belongs to {owners}");
-            if HOLDS.contains(&name) {
-                fields.reject(name, issue)?;
+            if lacks_type {
+                fields.invalid(name, format!("{issue}, so add \"type\""));
+                return None;
+            } else if HOLDS.contains(&name) {
+                fields.reject(name, issue);
             } else {
                 fields.warn(name, issue);
             }
         }
     }
-    Ok(())
+    Some(step_type)
 }
 
 /// Checks that a part of a step, or the trigger, has only the fields of `T`.
-pub(super) fn check_part<T: DeserializeOwned>(fields: &Fields<'_>) -> Result<()> {
-    let known = field_names::<T>();
-    let mut unknown = fields.names().filter(|name| !known.contains(name));
-    unknown.try_for_each(|name| check_unknown(fields, name, known, GUARDS))
+pub(super) fn check_part<T: DeserializeOwned>(fields: &Fields<'_>) {
+    check_names(fields, field_names::<T>(), GUARDS);
+}
+
+fn check_names(fields: &Fields<'_>, known: &[&str], guards: &[&str]) {
+    for name in fields
+        .names()
+        .filter(|name| !known.contains(name) || !fields.level_has(name))
+    {
+        check_unknown(fields, name, known, guards);
+    }
 }
 
 /// Warns of an unknown field. Rejects it if it stands for one of `guards`.
-fn check_unknown(fields: &Fields<'_>, name: &str, known: &[&str], guards: &[&str]) -> Result<()> {
-    let synonym = SYNONYMS
-        .iter()
-        .find(|(other, own)| *other == name && known.contains(own));
-    let Some(meant) = synonym.map(|(_, own)| *own).or_else(|| nearest(name, known)) else {
-        fields.warn(name, "is unknown and ignored");
-        return Ok(());
+fn check_unknown(fields: &Fields<'_>, name: &str, known: &[&str], guards: &[&str]) {
+    if known.contains(&name) {
+        return fields.warn(
+            name,
+            "is unknown and ignored; the release that stored this document did not have it",
+        );
+    }
+    let known: Vec<&str> = known.iter().copied().filter(|known| fields.level_has(known)).collect();
+    let Some(meant) = meant(name, &known, SYNONYMS) else {
+        return fields.warn(name, "is unknown and ignored");
     };
     // Beside the real field, a similar name is a note. But dependencies and conditions add up, so one would be lost.
-    let is_lost = fields.get(meant).is_none() || matches!(meant, "depends_on" | "condition");
-    if guards.contains(&meant) && is_lost && fields.is_set(name) {
+    let is_lost = fields.get(meant).is_none() || matches!(meant, "depends_on" | "condition" | "dry_run");
+    if guards.contains(&meant) && is_lost && fields.is_written(name) {
         return fields.reject(name, format!("is unknown; did you mean {meant:?}?"));
     }
     fields.warn(name, format!("is unknown and ignored; did you mean {meant:?}?"));
-    Ok(())
 }

@@ -2,22 +2,30 @@
 
 use std::time::Duration;
 
-use error::Result;
 use expr::Json;
 use workflow_api::document::{STEP_ID_MAX, STEPS_MAX, StepType};
 
 use super::fields::{Fields, quoted, suggestion};
-use super::names::check_step;
-use crate::graph::{Cycle, Graph};
+use super::findings::Result;
+use super::names::{check_step, misspells};
+use crate::graph::Graph;
+use crate::read::Pointer;
 
+/// Stands in for a step that is not an object.
+static NO_STEP: Json = Json::Object(std::collections::BTreeMap::new());
+/// Most steps of a cycle that an error names.
+const CYCLE_SHOWN_MAX: usize = 10;
 /// The default timeout of a workflow, and of a wait for an event or a person.
 pub(super) const TIMEOUT_DEFAULT: Duration = Duration::from_hours(30 * 24);
 
 /// What the parts of a document need to know about the whole.
 pub(super) struct Outline<'a> {
     pub(super) ids: Vec<&'a str>,
-    pub(super) types: Vec<StepType>,
+    /// `None` if an error about it has been recorded.
+    pub(super) types: Vec<Option<StepType>>,
     pub(super) depends_on: Vec<Vec<usize>>,
+    /// The steps whose dependencies have an error.
+    doubtful: Vec<usize>,
     pub(super) graph: Graph,
     /// The names that expressions may use. The first is `result`, which exists only once a step has one.
     pub(super) names: Vec<String>,
@@ -26,7 +34,7 @@ pub(super) struct Outline<'a> {
     pub(super) has_trigger: bool,
 }
 
-/// The fields of each step. Its id is valid and unique.
+/// The fields of each step, with its id if it has one.
 pub(super) fn step_fields<'a>(document: &Fields<'a>) -> Result<Vec<Fields<'a>>> {
     let items = match document.get("steps") {
         Some(Json::Array(items)) => items,
@@ -38,58 +46,81 @@ pub(super) fn step_fields<'a>(document: &Fields<'a>) -> Result<Vec<Fields<'a>>> 
     }
     let mut steps: Vec<Fields<'a>> = Vec::with_capacity(items.len());
     for (number, item) in items.iter().enumerate() {
-        let mut step = document.nested(&format!("steps[{number}]"), item)?;
+        let field = format!("steps[{number}]");
+        let Ok(mut step) = document.nested(&field, item) else {
+            steps.push(document.nested(&field, &NO_STEP)?);
+            continue;
+        };
         let expected = format!("1 to {STEP_ID_MAX} letters, digits and _");
-        let id = step.required("id", &expected)?;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
-        if id.is_empty() || id.len() > STEP_ID_MAX || !id.bytes().all(is_plain) {
-            return Err(step.invalid("id", format!("{}; expected {expected}", quoted(id))));
+        if let Ok(id) = step.required("id", &expected) {
+            if id.is_empty() || id.len() > STEP_ID_MAX || !id.bytes().all(is_plain) {
+                step.invalid("id", format!("{}; expected {expected}", quoted(id)));
+            } else if steps.iter().any(|other| other.step == Some(id)) {
+                step.invalid("id", format!("{id:?} is there twice"));
+            }
+            step.step = Some(id).filter(|id| id.len() <= STEP_ID_MAX);
         }
-        if steps.iter().any(|other| other.step == Some(id)) {
-            return Err(step.invalid("id", format!("{id:?} is there twice")));
-        }
-        step.step = Some(id);
         steps.push(step);
     }
     Ok(steps)
 }
 
 impl<'a> Outline<'a> {
-    pub(super) fn new(document: &Fields<'a>, steps: &[Fields<'a>]) -> Result<Self> {
-        let ids: Vec<&str> = steps.iter().filter_map(|step| step.step).collect();
-        let (mut types, mut depends_on) = (Vec::new(), Vec::new());
-        for step in steps {
-            let step_type = step.choice("type", StepType::ALL, StepType::name)?;
-            check_step(step, step_type)?;
-            types.push(step_type);
-            depends_on.push(dependencies(step, &ids)?);
+    pub(super) fn new(document: &Fields<'a>, steps: &[Fields<'a>]) -> Self {
+        let ids: Vec<&str> = steps.iter().map(|step| step.step.unwrap_or_default()).collect();
+        let (mut types, mut depends_on, mut doubtful) = (Vec::new(), Vec::new(), Vec::new());
+        for (number, step) in steps.iter().enumerate() {
+            types.push(check_step(step));
+            let errors_before = step.error_count();
+            depends_on.push(dependencies(step, &ids));
+            if step.error_count() > errors_before || misspells(step, "depends_on") {
+                doubtful.push(number);
+            }
         }
-        let graph = Graph::new(&depends_on)
-            .map_err(|Cycle(step)| steps[step].invalid("depends_on", format!("{:?} waits for itself", ids[step])))?;
+        let (graph, cycles) = Graph::new(&depends_on);
+        for cycle in cycles {
+            let shown = cycle.iter().skip(1).take(CYCLE_SHOWN_MAX);
+            let through: Vec<String> = shown.map(|step| quoted(ids[*step])).collect();
+            let joint = if through.is_empty() { "" } else { " through " };
+            let issue = format!("{:?} waits for itself{joint}{}", ids[cycle[0]], through.join(", "));
+            steps[cycle[0]].invalid("depends_on", issue);
+            doubtful.extend(cycle);
+        }
         let names = ["result", "input", "workflow"].map(str::to_owned).into_iter();
-        Ok(Self {
-            names: names.chain(ids.iter().map(|id| format!("steps.{id}"))).collect(),
+        let named = steps.iter().filter_map(|step| step.step);
+        Self {
+            names: names.chain(named.map(|id| format!("steps.{id}"))).collect(),
             ids,
             types,
             depends_on,
+            doubtful,
             graph,
-            timeout: document.duration("timeout")?.unwrap_or(TIMEOUT_DEFAULT),
+            timeout: document.duration("timeout").ok().flatten().unwrap_or(TIMEOUT_DEFAULT),
             has_trigger: document.get("trigger").is_some(),
-        })
+        }
+    }
+
+    /// False if an error hides which steps come before this one. Findings about the order would then only repeat that error.
+    pub(super) fn knows_ancestors(&self, step: usize) -> bool {
+        let affects = |other: &usize| *other == step || self.graph.depends(step, *other);
+        !self.doubtful.iter().any(affects)
     }
 }
 
-/// The indexes of the steps that a step depends on.
-fn dependencies(step: &Fields<'_>, ids: &[&str]) -> Result<Vec<usize>> {
+/// The indexes of the steps that a step depends on, as far as they exist.
+fn dependencies(step: &Fields<'_>, ids: &[&str]) -> Vec<usize> {
     let mut parents = Vec::new();
-    for name in step.strings("depends_on", "a list of step ids")?.unwrap_or_default() {
-        let Some(parent) = ids.iter().position(|id| *id == name) else {
-            let issue = format!("there is no step {}{}", quoted(name), suggestion(name, ids));
-            return Err(step.invalid("depends_on", issue));
-        };
-        if !parents.contains(&parent) {
-            parents.push(parent);
+    let names = step.strings("depends_on", "a list of step ids").ok().flatten();
+    for name in names.into_iter().flatten().take_while(|_| !step.has_enough_errors()) {
+        match ids.iter().position(|id| *id == name) {
+            Some(parent) if parents.contains(&parent) => {}
+            Some(parent) => parents.push(parent),
+            None => {
+                let issue = format!("there is no step {}{}", quoted(name), suggestion(name, ids));
+                step.pointing(Pointer::word(name)).invalid("depends_on", issue);
+            }
         }
     }
-    Ok(parents)
+    parents
 }

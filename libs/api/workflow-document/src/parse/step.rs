@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use api_common::checks::{date, is_line};
-use error::Result;
 use expr::Json;
+use workflow_api::ServiceName;
 use workflow_api::document::{
     ATTEMPTS_DEFAULT, ATTEMPTS_MAX, Backoff, Compensate, Join, OPTION_MAX, OPTIONS_MAX, OnFailure, Retry, Role,
     StepType,
@@ -12,10 +12,11 @@ use workflow_api::document::{
 
 use super::expressions::{Expressions, Moment};
 use super::fields::{Fields, quoted};
+use super::findings::{Reported, Result};
 use super::names::check_part;
 use super::outline::{Outline, TIMEOUT_DEFAULT};
 use super::{action, events};
-use crate::definition::{Call, CallStep, Compensation, Kind, Source, Step, Time, Until};
+use crate::definition::{Call, CallStep, Compensation, Kind, Referent, Source, Step, Time, Until};
 
 /// The default timeout of one attempt.
 const ATTEMPT_TIMEOUT_DEFAULT: Duration = Duration::from_mins(1);
@@ -40,26 +41,30 @@ pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -
     };
     let (step_type, depends_on) = (outline.types[number], outline.depends_on[number].clone());
     let kind = match step_type {
-        StepType::ServiceCall => Kind::Call(Box::new(parser.call_step()?)),
-        StepType::Wait => Kind::Wait(parser.time()?),
-        StepType::EventWait => parser.event()?,
-        StepType::HumanTask => parser.human_task()?,
+        Some(StepType::ServiceCall) => parser.call_step().map(|work| Kind::Call(Box::new(work))),
+        Some(StepType::Wait) => parser.time().map(Kind::Wait),
+        Some(StepType::EventWait) => parser.event(),
+        Some(StepType::HumanTask) => parser.human_task(),
+        None => Err(Reported),
     };
-    let joins_any = fields.choice("join", Join::ALL, Join::name)? == Join::Any;
-    if joins_any && depends_on.len() < 2 {
+    let join = fields.choice("join", Join::ALL, Join::name);
+    if matches!(join, Ok(Join::Any)) && depends_on.len() < 2 && outline.knows_ancestors(number) {
         fields.warn("join", "has no effect with fewer than two steps in depends_on");
     }
+    let condition = parser.expressions(fields, Moment::Start).condition("condition");
+    let expect = match step_type {
+        Some(StepType::Wait) => Ok(None),
+        _ => parser.expressions(fields, Moment::Result).condition("expect"),
+    };
+    let on_failure = fields.choice("on_failure", OnFailure::ALL, OnFailure::name);
     Ok(Step {
         id: outline.ids[number].into(),
         depends_on,
-        joins_any,
-        condition: parser.expressions(fields, Moment::Start).condition("condition")?,
-        kind,
-        expect: match step_type {
-            StepType::Wait => None,
-            _ => parser.expressions(fields, Moment::Result).condition("expect")?,
-        },
-        may_fail: fields.choice("on_failure", OnFailure::ALL, OnFailure::name)? == OnFailure::Continue,
+        joins_any: join? == Join::Any,
+        condition: condition?,
+        kind: kind?,
+        expect: expect?,
+        may_fail: on_failure? == OnFailure::Continue,
     })
 }
 
@@ -88,6 +93,7 @@ impl<'a> StepParser<'a> {
     }
 
     fn time(&self) -> Result<Time> {
+        let duration = self.duration("for");
         let at = self.expressions(self.fields, Moment::Start).text("at")?;
         let written = self.fields.get("at");
         let fixed = written.and_then(Json::as_str).and_then(|at| date("at", at).ok());
@@ -101,7 +107,7 @@ impl<'a> StepParser<'a> {
             }
             None => {}
         }
-        match (self.duration("for")?, at) {
+        match (duration?, at) {
             (Some(duration), None) => Ok(Time::After(duration)),
             (None, Some(at)) => Ok(Time::At { at, fixed }),
             _ => Err(self.fields.invalid(
@@ -113,17 +119,31 @@ impl<'a> StepParser<'a> {
 
     fn event(&self) -> Result<Kind> {
         let expressions = self.expressions(self.fields, Moment::Start);
-        let name = expressions.text("event")?;
-        let name = name.ok_or_else(|| self.fields.missing("event", "the name of an event"))?;
-        events::check_wait(self.fields)?;
+        let name = expressions.text("event");
+        let name = name.and_then(|name| name.ok_or_else(|| self.fields.missing("event", "the name of an event")));
+        events::check_wait(self.fields);
+        let (key, timeout) = (expressions.text("key"), self.duration("timeout"));
         Ok(Kind::Event {
-            name,
-            key: expressions.text("key")?,
-            timeout: self.duration("timeout")?.unwrap_or(TIMEOUT_DEFAULT),
+            name: name?,
+            key: key?,
+            timeout: timeout?.unwrap_or(TIMEOUT_DEFAULT),
         })
     }
 
     fn human_task(&self) -> Result<Kind> {
+        let options = self.options();
+        let (role, timeout) = (
+            self.fields.choice("role", Role::ALL, Role::name),
+            self.duration("timeout"),
+        );
+        Ok(Kind::HumanTask {
+            role: role?,
+            options: options?,
+            timeout: timeout?.unwrap_or(TIMEOUT_DEFAULT),
+        })
+    }
+
+    fn options(&self) -> Result<Vec<String>> {
         let expected = format!("1 to {OPTIONS_MAX} short texts");
         let options = self.fields.strings("options", &expected)?;
         let options = options.unwrap_or_else(|| vec!["approve", "reject"]);
@@ -141,50 +161,56 @@ impl<'a> StepParser<'a> {
             let issue = format!("begins with {:?}, so \"approve\" fails the step", options[0]);
             self.fields.warn("options", issue);
         }
-        Ok(Kind::HumanTask {
-            role: self.fields.choice("role", Role::ALL, Role::name)?,
-            options: options.into_iter().map(str::to_owned).collect(),
-            timeout: self.duration("timeout")?.unwrap_or(TIMEOUT_DEFAULT),
-        })
+        Ok(options.into_iter().map(str::to_owned).collect())
     }
 
     fn call_step(&self) -> Result<CallStep> {
         let fields = self.fields;
-        let service = fields.required("service", "the name of a service")?;
-        let mut call = self.call(fields, service, Moment::Start)?;
-        let until = self.until(&call)?;
-        let calls_back = fields.typed("callback", "true or false", Json::as_bool)?;
-        call.calls_back = calls_back == Some(true) && until.is_none();
-        let compensate = match fields.object("compensate")? {
-            Some(_) if until.is_some() => {
-                let issue = "has no effect beside until, because a poll is never undone; give it to the step that has the effect";
-                fields.reject("compensate", issue)?;
-                None
-            }
-            Some(undo) => {
-                check_part::<Compensate>(&undo)?;
-                Some(Compensation {
-                    call: self.call(&undo, undo.string("service")?.unwrap_or(service), Moment::Undo)?,
-                    condition: self.expressions(&undo, Moment::Undo).condition("condition")?,
-                })
-            }
-            None => None,
-        };
+        let service = fields.required("service", "the name of a service");
+        let service = service.and_then(|name| service_name(fields, name));
+        let call = self.call(fields, service.clone(), Moment::Start);
+        let until = self.until(call.as_ref().ok());
+        let calls_back = fields.typed("callback", "true or false", Json::as_bool);
+        let compensate = self.compensation(service);
+        let (mut call, until) = (call?, until?);
+        call.calls_back = calls_back? == Some(true) && until.is_none();
         Ok(CallStep {
             call,
             until,
-            compensate,
+            compensate: compensate?,
         })
     }
 
-    fn until(&self, call: &Call) -> Result<Option<Until>> {
+    fn compensation(&self, own_service: Result<ServiceName>) -> Result<Option<Compensation>> {
+        let Some(undo) = self.fields.object("compensate")? else {
+            return Ok(None);
+        };
+        if self.fields.get("until").is_some() {
+            let issue =
+                "has no effect beside until, because a poll is never undone; give it to the step that has the effect";
+            self.fields.reject("compensate", issue);
+            return Ok(None);
+        }
+        check_part::<Compensate>(&undo);
+        let service = undo.string("service");
+        let service = service.and_then(|name| name.map_or(own_service, |name| service_name(&undo, name)));
+        let call = self.call(&undo, service, Moment::Undo);
+        let condition = self.expressions(&undo, Moment::Undo).condition("condition");
+        Ok(Some(Compensation {
+            call: call?,
+            condition: condition?,
+        }))
+    }
+
+    /// `call` is `None` if it has an error.
+    fn until(&self, call: Option<&Call>) -> Result<Option<Until>> {
         let fields = self.fields;
         let warn_of = |names: [&str; 2], issue: &str| {
             for name in names.into_iter().filter(|name| fields.is_set(name)) {
                 fields.warn(name, issue);
             }
         };
-        let Some(condition) = self.expressions(fields, Moment::Result).condition("until")? else {
+        let Some(condition) = self.expressions(fields, Moment::Result).condition("until").transpose() else {
             warn_of(["every", "within"], "has no effect without until");
             return Ok(None);
         };
@@ -192,15 +218,15 @@ impl<'a> StepParser<'a> {
             ["retry", "callback"],
             "has no effect beside until, which repeats the call until it holds",
         );
-        if call.method != "GET" {
+        if let Some(call) = call.filter(|call| call.method != "GET") {
             let issue = format!(
                 "repeats this {} under a new key each time; it must have no effect",
                 call.method
             );
             fields.warn("until", issue);
         }
-        let every = fields.duration("every")?.unwrap_or(EVERY_DEFAULT);
-        let within = self.duration("within")?.unwrap_or(WITHIN_DEFAULT);
+        let (every, within) = (fields.duration("every"), self.duration("within"));
+        let (every, within) = (every?.unwrap_or(EVERY_DEFAULT), within?.unwrap_or(WITHIN_DEFAULT));
         if every < EVERY_MIN {
             fields.warn("every", format!("is raised to the shortest pause, {EVERY_MIN:?}"));
         }
@@ -208,31 +234,32 @@ impl<'a> StepParser<'a> {
             fields.warn("every", "is not shorter than within, so the call is made only once");
         }
         Ok(Some(Until {
-            condition,
+            condition: condition?,
             every: every.max(EVERY_MIN),
             within,
         }))
     }
 
     /// Reads the call in `fields`, which are the step's own or those of its `compensate`.
-    fn call(&self, fields: &Fields<'_>, service: &str, moment: Moment) -> Result<Call> {
-        let service = fields.name("service", service)?;
-        let (method, path) = action::parse(fields)?;
+    fn call(&self, fields: &Fields<'_>, service: Result<ServiceName>, moment: Moment) -> Result<Call> {
+        let action = action::parse(fields);
         let expressions = self.expressions(fields, moment);
         let parameters = fields.get("parameters");
         let may_be_object = |json: &Json| json.is_object() || json.as_str().is_some_and(|text| text.starts_with("${"));
-        if method == "GET" && !parameters.is_none_or(may_be_object) {
-            fields.reject("parameters", "is not sent; the query of a GET must be an object")?;
+        if matches!(action, Ok(("GET", _))) && !parameters.is_none_or(may_be_object) {
+            fields.reject("parameters", "is not sent; the query of a GET must be an object");
         }
-        let (attempts, has_fixed_pause) = self.retry()?;
+        let retry = self.retry();
+        let path = action.and_then(|(_, path)| expressions.template("action", &path.into()));
+        let parameters = parameters.map(|json| expressions.template("parameters", json));
+        let timeout = self.duration("timeout");
+        let (attempts, has_fixed_pause) = retry?;
         Ok(Call {
-            service: service.into(),
-            method: method.to_owned(),
-            path: expressions.template("action", &path.into())?,
-            parameters: parameters
-                .map(|json| expressions.template("parameters", json))
-                .transpose()?,
-            timeout: self.duration("timeout")?.unwrap_or(ATTEMPT_TIMEOUT_DEFAULT),
+            service: service?,
+            method: action?.0.to_owned(),
+            path: path?,
+            parameters: parameters.transpose()?,
+            timeout: timeout?.unwrap_or(ATTEMPT_TIMEOUT_DEFAULT),
             attempts,
             has_fixed_pause,
             calls_back: false,
@@ -244,12 +271,18 @@ impl<'a> StepParser<'a> {
         let Some(retry) = self.fields.object("retry")? else {
             return Ok((ATTEMPTS_DEFAULT, false));
         };
-        check_part::<Retry>(&retry)?;
+        check_part::<Retry>(&retry);
         let attempts = retry.typed("max_attempts", &format!("a number from 1 to {ATTEMPTS_MAX}"), |json| {
             let attempts = u32::try_from(json.as_u64()?).ok()?;
             (1..=ATTEMPTS_MAX).contains(&attempts).then_some(attempts)
-        })?;
+        });
         let is_fixed = retry.choice("backoff", Backoff::ALL, Backoff::name)? == Backoff::Fixed;
-        Ok((attempts.unwrap_or(ATTEMPTS_DEFAULT), is_fixed))
+        Ok((attempts?.unwrap_or(ATTEMPTS_DEFAULT), is_fixed))
     }
+}
+
+fn service_name(fields: &Fields<'_>, name: &str) -> Result<ServiceName> {
+    let name = ServiceName::from(fields.name("service", name)?);
+    fields.refer("service", Referent::Service(name.clone()));
+    Ok(name)
 }

@@ -43,7 +43,7 @@ fn around(b: Value) -> Json {
     json!({ "id": "x", "steps": steps }).into()
 }
 
-fn rejection(read: Result<Definition>) -> (String, String) {
+fn rejection(read: error::Result<Definition>) -> (String, String) {
     let error = read.unwrap_err();
     (error.field().unwrap().to_owned(), error.issue().to_owned())
 }
@@ -187,7 +187,10 @@ fn each_field_of_another_type_of_step_is_rejected_or_warned_of() {
                 Ok(read) => read.warnings.concat(),
                 Err(error) => error.to_string(),
             };
-            for told in [told, Definition::stored(&document).unwrap().warnings.concat()] {
+            for told in [
+                told,
+                Definition::stored(&document, Level::CURRENT).unwrap().warnings.concat(),
+            ] {
                 let is_named = told.starts_with(&format!("steps[1].{field}")) && told.contains("\"b\"");
                 assert!(is_named && told.contains("no effect"), "{step_type:?} {field}: {told}");
             }
@@ -290,7 +293,7 @@ fn harmful_mistakes_are_rejected_but_load_once_stored() {
             issue.contains(why) && issue.ends_with("(step \"b\")"),
             "{field}: {issue}"
         );
-        let warnings = Definition::stored(&document).unwrap().warnings;
+        let warnings = Definition::stored(&document, Level::First).unwrap().warnings;
         assert!(
             warnings
                 .iter()
@@ -433,15 +436,14 @@ fn mistakes_outside_the_steps_are_found() {
             json!({ "trigger": { "event": "paid", "condition": "input.weight > 5" } }),
             "trigger.condition",
         ),
-        (json!({ "status": "draft" }), "status"),
     ] {
         let document = with(extra);
         assert_eq!(rejection(Definition::new(&document)).0, field);
-        assert!(Definition::stored(&document).unwrap().warnings[0].starts_with(field));
+        assert!(Definition::stored(&document, Level::First).unwrap().warnings[0].starts_with(field));
     }
     assert_eq!(
-        rejection(Definition::inline(&with(json!({ "inputs": {} })))).0,
-        "inputs"
+        rejection(Definition::inline(&with(json!({ "inputs": { "weight": 3 } })))).0,
+        "inputs.weight"
     );
     let inside = json!({ "workflow": merged(plain.clone(), json!({ "input": {} })) });
     assert_eq!(rejection(Definition::inline(&inside.into())).0, "workflow.input");
