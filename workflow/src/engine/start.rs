@@ -114,14 +114,16 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
     if workflows::find_by_key(tx, owner, &plan.key)?.is_some() {
         return Ok(());
     }
-    let mut state = new_state(plan, &definition);
-    match definition.prepare_input(plan.input.clone()) {
-        Ok(prepared) => {
-            state.input = prepared.input;
-            warnings.extend(prepared.warnings);
-        }
+    let prepared = match definition.prepare_input(plan.input.clone()) {
+        Ok(prepared) => prepared,
         Err(error) => return fail_triggered(engine, tx, task, error.message(), now),
-    }
+    };
+    warnings.extend(prepared.warnings);
+    let plan = &StartPlan {
+        input: prepared.input,
+        ..plan.clone()
+    };
+    let mut state = new_state(plan, &definition);
     state.chain = match link(owner, plan, &state).admit(tx, now)? {
         Ok(chain) => chain,
         Err(limit) => return fail_triggered(engine, tx, task, &limit.report(&plan.cause, &plan.definition_id), now),

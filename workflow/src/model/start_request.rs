@@ -14,7 +14,7 @@ use workflow_document::definition::Definition;
 use workflow_document::size::{INPUT_MAX, check_size};
 
 /// A workflow that is about to start. For a trigger it is stored with the job.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct StartPlan {
     #[serde(rename = "id")]
     pub(crate) definition_id: DefinitionId,
