@@ -114,12 +114,14 @@ def test_a_failing_shop_is_found_fixed_and_replayed(webhooks: Webhooks, shop: Sh
     wait_for("it has arrived", lambda: webhooks.ids("--status", "success"))
     assert shop.is_last_signed_by(secret)
     webhooks.run("resend", failed)
-    wait_for("it has arrived again", lambda: len(shop.received) == 2)
+    wait_for("it has arrived again", lambda: webhooks.ids("--status", "success"))
     assert [(headers["webhook-id"], headers["x-token"]) for headers, _ in shop.received] == [(failed, "hunter2")] * 2
 
     webhooks.run("change", "shop", "--status", "maintenance")
     assert re.search(r"waiting.reason +maintenance", webhooks.text("test", "shop", code=1))
     [waiting] = webhooks.ids("--status", "waiting")
+    # Its job runs once, which pauses the destination. A deletion does not count a job that is running.
+    distributor.wait(f"/messages/{waiting}", lambda message: message["status"] == "retry")
     assert waiting in webhooks.text("resend", waiting, code=1)
     cursor = webhooks.text("messages", "--limit", "1").split("--before ")[1].strip()
     assert webhooks.ids("--before", cursor) == [failed]

@@ -159,10 +159,11 @@ async fn each_kind_of_key_is_presented_until_it_is_removed() {
         json!({ "health_check": { "endpoint": server.url.clone() + "health" } }),
     )
     .await;
-    eventually("the health check passes", async || {
-        (distributor.get(&path).await["health_status"] == "healthy").then_some(())
-    })
-    .await;
+    // The messages alone have made it healthy, so its status says nothing before the first check.
+    let checked = eventually("the health check has run", async || {
+        Some(distributor.get(&path).await).filter(|shown| shown["last_health_check"].is_string())
+    });
+    assert_eq!(checked.await["health_status"], "healthy");
     patch(
         &distributor,
         &path,
@@ -170,10 +171,13 @@ async fn each_kind_of_key_is_presented_until_it_is_removed() {
     )
     .await;
     assert!(distributor.get(&path).await["configuration"]["client_key"].is_null());
-    let error = distributor
-        .error_of(&distributor.submit("shop", json!(1), json!({})).await)
-        .await;
-    assert!(error.to_lowercase().contains("certificate"), "{error}");
+    // The server rejects the client after the handshake, so an attempt may see the closed connection before the reason.
+    let id = distributor.submit("shop", json!(1), json!({ "max_retries": 10 })).await;
+    eventually("an attempt misses the certificate", async || {
+        let error = distributor.error_of(&id).await;
+        error.to_lowercase().contains("certificate").then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -98,6 +98,11 @@ async fn a_suspended_tenant_is_rejected_and_its_messages_wait_beyond_their_expir
     let resumed = change(&mut distributor, "acme", json!({ "status": "active" })).await;
     assert!(resumed["suspension_reason"].is_null() && resumed["suspended_at"].is_null());
     receiver.wait_for(2).await;
+    // Polling the API for this would use up the tenant's rate limit.
+    eventually("the results are recorded", async || {
+        (distributor.count("jobs") == 0).then_some(())
+    })
+    .await;
     for tenant in ["default", "acme"] {
         distributor.act_in(ADMIN, tenant);
         let audit = distributor.get("/distribution/audit?limit=2").await;
