@@ -62,7 +62,7 @@ TABLES = {
         (r"POST /api/v1/workflows/callbacks/x/x", PUBLIC),
         (r"GET /api/v1/.*|POST /api/v1/workflows/bulk/status", STAFF),
         (r"POST .*/decide", "customer operator"),
-        (r"\w+ .*/(workflow-definitions.*|services/x|cleanup|webhooks)", ""),
+        (r"\w+ .*/(workflow-definitions.*|services/x|cleanup|webhooks|export|erase)|DELETE /api/v1/workflows/x", ""),
         (r"POST /api/v1/(workflows.*|events)", "operator"),
     ],
     "dispatcher": [],

@@ -1,4 +1,5 @@
-//! What is deleted when: by age, and earlier if the database is too large. Each sweep also updates the gauges.
+//! What is deleted when: by age, and earlier if the database is too large. Each sweep also updates the gauges, and
+//! continues work that takes several transactions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,8 @@ use clock::Timestamp;
 use db::{Database, DbError, Transaction};
 use db_service::{Retention, SizeLimit};
 
-use crate::metrics::WorkflowMetrics;
+use crate::engine::{Engine, approvals};
+use crate::store::deletion::{self, Cause};
 use crate::store::{retention, statistics};
 
 /// Events are kept for this long, for steps that begin to wait later.
@@ -21,7 +23,7 @@ const CHAIN_IDLE: Duration = Duration::from_hours(30 * 24);
 pub(crate) struct WorkflowRetention {
     /// How long workflows are kept after their end.
     pub(crate) keep: Duration,
-    pub(crate) metrics: Arc<WorkflowMetrics>,
+    pub(crate) engine: Arc<Engine>,
 }
 
 impl Retention for WorkflowRetention {
@@ -30,6 +32,14 @@ impl Retention for WorkflowRetention {
         "the database has reached KEEP_MAX_GB, and no workflow in it has ended: none starts any more";
 
     fn delete_batch(&self, tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> Result<bool, DbError> {
+        for cause in Cause::ALL {
+            if deletion::delete_descendants(tx, cause)? {
+                return Ok(true);
+            }
+        }
+        if approvals::read_backlog(&self.engine, tx, now)? {
+            return Ok(true);
+        }
         let is_full = limit.is_exceeded(tx)?;
         // Every end of a workflow is an event, so in a full database those have to go early too.
         let (ended_before, ends_before) = if is_full {
@@ -37,16 +47,17 @@ impl Retention for WorkflowRetention {
         } else {
             (now - self.keep, Timestamp::EPOCH)
         };
-        let deleted = retention::delete_workflows(tx, ended_before, now)?;
+        let deleted = retention::delete_workflows(tx, ended_before)?;
         retention::delete_events(tx, now - EVENT_LIFETIME, ends_before)?;
         retention::delete_chains(tx, now - CHAIN_IDLE)?;
-        Ok(deleted == retention::BATCH || (is_full && deleted > 0))
+        // The next batch deletes their items and child workflows.
+        Ok(deleted > 0)
     }
 
     async fn after_sweep(&self, db: &Database, now: Timestamp) -> Result<(), DbError> {
         let counts = db.read(move |tx| statistics::count_open(tx, now)).await?;
-        self.metrics.active.set(counts.active);
-        self.metrics.stuck.set(counts.stuck);
+        self.engine.metrics.active.set(counts.active);
+        self.engine.metrics.stuck.set(counts.stuck);
         Ok(())
     }
 }

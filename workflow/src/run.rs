@@ -63,7 +63,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let key_path = config.secrets_key_file.as_deref();
     let vault = key_file::open(key_path, &runtime.store.db, config.encrypt_payloads).await?;
     let metrics = Arc::new(WorkflowMetrics::new(&runtime.metrics));
-    let engine = Arc::new(Engine::new(Arc::clone(&configured), Arc::clone(&metrics), vault));
+    let engine = Arc::new(Engine::new(Arc::clone(&configured), metrics, vault));
     let client = ServiceClient::new(runtime.store.db.clone(), http, &access, configured);
     let tokens = CallbackTokens::open(&runtime.store.db).await?;
 
@@ -75,7 +75,10 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     };
     runtime.spawn_worker("calls", SealedJobs(worker), PLACES);
     let keep = Duration::from_hours(24) * config.keep_days;
-    runtime.spawn_retention(WorkflowRetention { keep, metrics });
+    runtime.spawn_retention(WorkflowRetention {
+        keep,
+        engine: Arc::clone(&engine),
+    });
 
     let app = App {
         store: runtime.store.clone(),

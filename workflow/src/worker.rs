@@ -110,7 +110,13 @@ impl TaskHandler for Worker {
         let error = reason.to_owned();
         let dead = Outcome::Dead { error };
         let (workflow, key) = match task {
-            Task::Notify(_) => return settle(tx, job, &dead, now),
+            Task::Notify(_) => {
+                let settled = settle(tx, job, &dead, now)?;
+                // Nothing replays a notification, and it may hold personal data.
+                queue::delete(tx, &job.id)?;
+                tracing::error!(job = job.id, reason, "a notification was abandoned");
+                return Ok(settled);
+            }
             Task::Start(task) => {
                 let settled = settle(tx, job, &dead, now)?;
                 // The failed workflow takes the job's place: a person can see and retry it.

@@ -74,6 +74,11 @@ impl<S: Send + Sync> FromRequestParts<S> for Owner {
 
 impl Input for Owner {}
 
+/// The name of the sender's key, for the log of a workflow. An open installation has no keys.
+pub(super) fn actor(principal: &Principal) -> Option<String> {
+    (!principal.is_open()).then(|| principal.name.clone())
+}
+
 /// The error for a workflow that does not exist or belongs to another owner.
 pub(super) fn no_workflow(id: &WorkflowId) -> Error {
     Error::not_found(format!("no workflow {id:?}"))

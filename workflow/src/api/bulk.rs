@@ -6,6 +6,7 @@ use api_common::chain::Chain;
 use error::Error;
 use futures_util::{StreamExt, stream};
 use http::HeaderMap;
+use service::auth::Principal;
 use service::http::{ApiError, Json, Warnings};
 use workflow_api::WorkflowStatus;
 use workflow_api::bulk::{
@@ -14,8 +15,10 @@ use workflow_api::bulk::{
 
 use super::app::{AppState, JsonResult, Owner, reject_ignored_limits};
 use super::changes::{cancel_one, checked_reason};
+use super::deletion::delete_descendants;
 use super::workflows::{idempotency_key, load, progress, start_one};
 use crate::model::start_request::StartRequest;
+use crate::store::deletion::Cause;
 use crate::store::retention::Selection;
 
 /// Items of one request that are handled concurrently, so that they share disk syncs.
@@ -54,7 +57,7 @@ where
 /// With an idempotency key, a repeated request starts only the workflows that are missing.
 pub(super) async fn start(
     app: AppState,
-    Owner(owner): Owner,
+    principal: Principal,
     warnings: Warnings,
     headers: HeaderMap,
     Json(body): Json<BulkStart>,
@@ -66,7 +69,7 @@ pub(super) async fn start(
     each(body.workflows, async |number, workflow| {
         let request = StartRequest::new(workflow, format!("{key}.{number}"), cause.clone())?;
         let about_item = Warnings::default();
-        let (mut started, _) = start_one(&app, owner.clone(), request, &about_item).await?;
+        let (mut started, _) = start_one(&app, &principal, request, &about_item).await?;
         started.warnings.extend(about_item.texts());
         Ok(ItemResult::Started(started))
     })
@@ -95,7 +98,7 @@ pub(super) async fn status(
 
 pub(super) async fn cancel(
     app: AppState,
-    Owner(owner): Owner,
+    principal: Principal,
     warnings: Warnings,
     Json(body): Json<BulkSelection>,
 ) -> JsonResult<BulkResults> {
@@ -103,7 +106,7 @@ pub(super) async fn cancel(
     check_count("workflow_ids", body.workflow_ids.len())?;
     let reason = checked_reason(body.reason)?;
     each(body.workflow_ids, async |_, id| {
-        cancel_one(&app, owner.clone(), id, reason.clone())
+        cancel_one(&app, &principal, id, reason.clone())
             .await
             .map(ItemResult::Cancelled)
     })
@@ -139,6 +142,7 @@ pub(super) async fn clean_up(
     while has_more {
         let selection = selection.clone();
         let batch = app.write(move |_, tx, _| Ok(selection.delete_batch(tx)?)).await?;
+        delete_descendants(&app, Cause::Age).await?;
         deleted += batch;
         has_more = batch > 0;
     }

@@ -12,7 +12,7 @@ use workflow_api::document::Role;
 use workflow_api::workflows::{Cancellation, Changed, Decision, REASON_MAX};
 use workflow_api::{StepId, WorkflowId, WorkflowStatus};
 
-use super::app::{App, AppState, JsonResult, Owner, no_workflow, reject_ignored_limits};
+use super::app::{App, AppState, JsonResult, actor, no_workflow, reject_ignored_limits};
 use super::workflows::load;
 use crate::engine::chains;
 use crate::engine::transition::LockedWorkflow;
@@ -22,7 +22,7 @@ use workflow_document::size::{INPUT_MAX, check_size};
 
 pub(super) async fn cancel(
     app: AppState,
-    Owner(owner): Owner,
+    principal: Principal,
     Path(id): Path<WorkflowId>,
     warnings: Warnings,
     headers: HeaderMap,
@@ -38,7 +38,7 @@ pub(super) async fn cancel(
             .map_err(|error| Error::invalid("body", error.to_string()))?
     };
     reject_ignored_limits(&warnings, &["dry_run"])?;
-    cancel_one(&app, owner, id, checked_reason(body.reason)?)
+    cancel_one(&app, &principal, id, checked_reason(body.reason)?)
         .await
         .map(Json)
 }
@@ -56,43 +56,43 @@ pub(super) fn checked_reason(given: Option<String>) -> Result<String> {
 
 pub(super) async fn cancel_one(
     app: &App,
-    owner: TenantId,
+    principal: &Principal,
     id: WorkflowId,
     reason: String,
 ) -> Result<Changed, ApiError> {
-    change(app, owner, id, None, move |_| Ok(Event::Cancelled(reason.clone()))).await
+    change(app, principal, id, None, move |_| Ok(Event::Cancelled(reason.clone()))).await
 }
 
 pub(super) async fn retry(
     app: AppState,
-    Owner(owner): Owner,
+    principal: Principal,
     Path(id): Path<WorkflowId>,
     headers: HeaderMap,
 ) -> JsonResult<Changed> {
     let cause = Some(Chain::from_headers(&headers)?);
-    change(&app, owner, id, cause, |_| Ok(Event::Retried(None)))
+    change(&app, &principal, id, cause, |_| Ok(Event::Retried(None)))
         .await
         .map(Json)
 }
 
 pub(super) async fn retry_step(
     app: AppState,
-    Owner(owner): Owner,
+    principal: Principal,
     Path((id, step)): Path<(WorkflowId, StepId)>,
     headers: HeaderMap,
 ) -> JsonResult<Changed> {
     let cause = Some(Chain::from_headers(&headers)?);
     let event = move |definition: &Definition| Ok(Event::Retried(Some(step_index(definition, &step)?)));
-    change(&app, owner, id, cause, event).await.map(Json)
+    change(&app, &principal, id, cause, event).await.map(Json)
 }
 
 pub(super) async fn skip_step(
     app: AppState,
-    Owner(owner): Owner,
+    principal: Principal,
     Path((id, step)): Path<(WorkflowId, StepId)>,
 ) -> JsonResult<Changed> {
     let event = move |definition: &Definition| step_index(definition, &step).map(Event::Skipped);
-    change(&app, owner, id, None, event).await.map(Json)
+    change(&app, &principal, id, None, event).await.map(Json)
 }
 
 pub(super) async fn decide(
@@ -103,7 +103,7 @@ pub(super) async fn decide(
 ) -> JsonResult<Changed> {
     let (owner, is_customer) = (TenantId::new(&principal.tenant), principal.is_customer());
     let found = app.read({
-        let (owner, id) = (owner.clone(), id.clone());
+        let id = id.clone();
         move |engine, tx| {
             let (_, definition) = load(engine, tx, &owner, &id)?;
             let found =
@@ -120,12 +120,12 @@ pub(super) async fn decide(
     check_size("data", &body.data, INPUT_MAX)?;
     let (option, by, data) = (body.decision, principal.name.clone(), body.data);
     let event = Event::Decided { step, option, by, data };
-    change(&app, owner, id, None, move |_| Ok(event.clone()))
+    change(&app, &principal, id, None, move |_| Ok(event.clone()))
         .await
         .map(Json)
 }
 
-fn right_to_decide(kind: &Kind) -> Right {
+pub(super) fn right_to_decide(kind: &Kind) -> Right {
     match kind {
         Kind::HumanTask {
             role: Role::Customer, ..
@@ -141,17 +141,19 @@ fn step_index(definition: &Definition, id: &StepId) -> Result<usize> {
         .ok_or_else(|| Error::not_found(format!("no step {id:?}")))
 }
 
-/// Applies an event to a workflow of `owner`. With a `cause`, the workflow first becomes the next link of that chain.
+/// Applies an event to a workflow of the sender's tenant. With a `cause`, the workflow first becomes the next link of that chain.
 async fn change(
     app: &App,
-    owner: TenantId,
+    principal: &Principal,
     id: WorkflowId,
     cause: Option<Chain>,
     event: impl Fn(&Definition) -> Result<Event> + Send + 'static,
 ) -> Result<Changed, ApiError> {
+    let (owner, actor) = (TenantId::new(&principal.tenant), actor(principal));
     app.write(move |engine, tx, now| {
         let workflow = LockedWorkflow::lock(engine, tx, &id)?.filter(|workflow| workflow.row.owner == owner);
         let mut workflow = workflow.ok_or_else(|| no_workflow(&id))?;
+        workflow.actor.clone_from(&actor);
         if let Some(cause) = &cause {
             chains::relink(tx, &mut workflow.row, cause, now)?;
         }

@@ -10,6 +10,7 @@ use workflow_api::events::{EventReceipt, NewEvent, ReceiptStatus};
 use super::app::{AppState, Owner};
 use crate::engine::events;
 use crate::model::external::ExternalEvent;
+use crate::model::keys::optional_key;
 use crate::store;
 
 /// The header with the id of a webhook message.
@@ -65,7 +66,14 @@ fn read_event(body: NewEvent, headers: &HeaderMap, warnings: &Warnings) -> error
     };
     let id = body.id.or_else(|| Some(headers.get(WEBHOOK_ID)?.to_str().ok()?.into()));
     let (id, data) = (id.unwrap_or_else(|| Uuid::now_v7().to_string().into()), body.data);
-    let event = ExternalEvent { id, name, key, data };
+    let data_subject = optional_key("data_subject", &body.data_subject)?;
+    let event = ExternalEvent {
+        id,
+        name,
+        key,
+        data,
+        data_subject,
+    };
     event.check()?;
     Ok(event)
 }

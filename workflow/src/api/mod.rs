@@ -1,11 +1,15 @@
 //! The HTTP API below `/api/v1`. `routes` is the table from which its document is derived; the other modules hold the handlers.
 
 mod app;
+mod approvals;
 mod bulk;
 mod callbacks;
 mod changes;
 mod definitions;
+mod deletion;
 mod events;
+mod export;
+mod paging;
 mod routes;
 mod services;
 mod statistics;

@@ -11,7 +11,10 @@ use workflow_api::document::Document;
 use workflow_api::workflows::{Cancellation, IdempotencyKey, StartBody};
 
 use super::app::App;
-use super::{bulk, callbacks, changes, definitions, events, services, statistics, webhooks, workflows};
+use super::{
+    approvals, bulk, callbacks, changes, definitions, deletion, events, export, services, statistics, webhooks,
+    workflows,
+};
 
 const OPENAPI: &str = include_str!("../../../docs/workflow-openapi.json");
 
@@ -59,6 +62,12 @@ fn workflow_routes() -> Table {
             .errors(&[404, 422]),
         of_workflow(get("/workflows/{id}", View, workflows::details))
             .doc("getWorkflow", "Get a workflow with its document, input and log"),
+        of_workflow(delete("/workflows/{id}", Admin, deletion::delete))
+            .doc(
+                "deleteWorkflow",
+                "Delete a workflow that has ended, with its items and child workflows",
+            )
+            .errors(&[409]),
         of_workflow(get("/workflows/{id}/status", View, workflows::status))
             .doc("getStatus", "Get a workflow's progress"),
         of_workflow(post("/workflows/{id}/cancel", Operate, changes::cancel))
@@ -75,6 +84,10 @@ fn workflow_routes() -> Table {
             .doc("skipStep", "Skip a step that needs a decision"),
         of_step(post("/workflows/{id}/steps/{step}/decide", ChangeOwn, changes::decide))
             .doc("decide", "Decide a human task"),
+        get("/workflows/approvals", View, approvals::list)
+            .doc("listApprovals", "List the human tasks that wait, oldest first"),
+        post("/workflows/export", Admin, export::export).doc("exportPerson", "Export what is stored about a person"),
+        post("/workflows/erase", Admin, deletion::erase).doc("erasePerson", "Erase what is stored about a person"),
         get("/workflows/slow", View, statistics::slow).doc(
             "listSlow",
             "List workflows that have run for longer than 95 % of recent runs",

@@ -10,6 +10,7 @@ use clock::Timestamp;
 use db::Transaction;
 use error::{Error, Result};
 use http::{HeaderMap, StatusCode};
+use service::auth::Principal;
 use service::http::{ApiError, Json, Path, Query, Warnings};
 use uuid::Uuid;
 use workflow_api::document::field_names;
@@ -19,21 +20,20 @@ use workflow_api::workflows::{
 };
 use workflow_api::{StatusFilter, StepId, StepStatus, WorkflowId, WorkflowStatus};
 
-use super::app::{App, AppState, JsonResult, Owner, no_workflow, reject_ignored_limits};
+use super::app::{App, AppState, JsonResult, Owner, actor, no_workflow, reject_ignored_limits};
+use super::paging::{QUOTED_MAX, page_size};
 use crate::engine::{self, Engine};
+use crate::model::keys::optional_key;
 use crate::model::start_request::StartRequest;
 use crate::model::steps::Steps;
 use crate::store;
 use crate::store::workflows::WorkflowRow;
-use workflow_document::definition::Definition;
-
-/// Most characters of a value that a warning quotes.
-const QUOTED_MAX: usize = 100;
+use workflow_document::definition::{Definition, Kind};
 
 /// Starts a workflow. The body is not deserialized into its type, because its hash identifies a repeated request.
 pub(super) async fn start(
     app: AppState,
-    Owner(owner): Owner,
+    principal: Principal,
     warnings: Warnings,
     headers: HeaderMap,
     Json(body): Json<expr::Json>,
@@ -41,7 +41,7 @@ pub(super) async fn start(
     app.need_room()?;
     reject_ignored_limits(&warnings, &["dry_run"])?;
     let request = StartRequest::new(body, idempotency_key(&headers)?, Chain::from_headers(&headers)?)?;
-    let (started, is_new) = start_one(&app, owner, request, &warnings).await?;
+    let (started, is_new) = start_one(&app, &principal, request, &warnings).await?;
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(started)))
 }
 
@@ -55,13 +55,15 @@ pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<String> {
 /// The flag is false if the workflow was started earlier under the same key.
 pub(super) async fn start_one(
     app: &App,
-    owner: TenantId,
-    request: StartRequest,
+    principal: &Principal,
+    mut request: StartRequest,
     warnings: &Warnings,
 ) -> Result<(Started, bool), ApiError> {
     for name in request.unknown_fields() {
         warnings.unknown("", name, field_names::<NamedStart>());
     }
+    let owner = TenantId::new(&principal.tenant);
+    request.actor = actor(principal);
     app.write(move |engine, tx, now| engine::start::requested(engine, tx, &owner, &request, now))
         .await
 }
@@ -70,10 +72,12 @@ pub(super) async fn list(
     app: AppState,
     Owner(owner): Owner,
     warnings: Warnings,
-    Query(query): Query<ListQuery>,
+    Query(mut query): Query<ListQuery>,
 ) -> JsonResult<WorkflowList> {
+    query.after.take_if(|after| after.is_empty());
+    query.definition.take_if(|definition| definition.is_empty());
+    check_filters(&query)?;
     if let Some(after) = &query.after
-        && !after.is_empty()
         && Uuid::try_parse(after).is_err()
     {
         let shown: String = after.chars().take(QUOTED_MAX).collect();
@@ -81,19 +85,34 @@ pub(super) async fn list(
             "after is {shown:?}, which is not a workflow id; expected the last id of the previous page"
         ));
     }
-    let limit = query.limit.unwrap_or(LIMIT_DEFAULT);
-    let Ok(limit @ 1..=LIMIT_MAX) = usize::try_from(limit) else {
-        return Err(Error::invalid("limit", format!("{limit}; expected 1 to {LIMIT_MAX}")).into());
-    };
+    let limit = page_size(query.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
     let status = query.status.as_deref().map(status_filter).transpose()?;
     let now = app.clock.timestamp();
     // One more than asked for shows whether there is a next page.
-    let found = app.read(move |_, tx| Ok(store::workflows::list(tx, &owner, &query, status, limit + 1, now)?));
+    let found = app.read(move |_, tx| Ok(store::lists::workflows(tx, &owner, &query, status, limit + 1, now)?));
     let mut items = found.await?;
     let next = (items.len() > limit).then(|| items[limit - 1].workflow_id.clone());
     items.truncate(limit);
     let count = items.len();
     Ok(Json(WorkflowList { count, items, next }))
+}
+
+/// An empty key must not list all workflows: it comes from a variable that is not set.
+fn check_filters(query: &ListQuery) -> Result<()> {
+    for (field, value) in [
+        ("business_key", query.business_key.as_deref()),
+        ("parent", query.parent.as_deref()),
+        ("step", query.step.as_deref()),
+    ] {
+        optional_key(field, &value.map_or(expr::Json::Null, expr::Json::from))?;
+    }
+    if query.step.is_some() && query.parent.is_none() {
+        return Err(Error::invalid(
+            "parent",
+            "missing; expected the id of the workflow that has the step",
+        ));
+    }
+    Ok(())
 }
 
 fn status_filter(name: &str) -> Result<StatusFilter> {
@@ -122,18 +141,27 @@ pub(super) async fn status(
 }
 
 pub(super) async fn details(app: AppState, Owner(owner): Owner, Path(id): Path<WorkflowId>) -> JsonResult<Details> {
-    app.read(move |engine, tx| {
-        let (row, definition) = load(engine, tx, &owner, &id)?;
-        Ok(Json(Details {
-            workflow: progress(tx, &row, &definition)?,
-            input: row.state.input().clone(),
-            steps: steps(&definition, row.state.steps),
-            document: store::definitions::document(tx, &engine.vault, &row.document_hash)?.unwrap_or_default(),
-            warnings: definition.warnings.clone(),
-            log: store::workflows::log(tx, &engine.vault, &id)?,
-        }))
+    app.read(move |engine, tx| read_details(engine, tx, &owner, &id))
+        .await
+        .map(Json)
+}
+
+pub(super) fn read_details(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    id: &WorkflowId,
+) -> Result<Details> {
+    let (row, definition) = load(engine, tx, owner, id)?;
+    Ok(Details {
+        workflow: progress(tx, &row, &definition)?,
+        input: row.state.input().clone(),
+        steps: steps(&definition, row.state.steps),
+        document: store::definitions::document(tx, &engine.vault, &row.document_hash)?.unwrap_or_default(),
+        warnings: definition.warnings.clone(),
+        data_subject: row.state.keys.data_subject,
+        log: store::workflows::log(tx, &engine.vault, id)?,
     })
-    .await
 }
 
 /// Reads a workflow of `owner` without locking it.
@@ -161,6 +189,8 @@ pub(super) fn progress(tx: &mut dyn Transaction, row: &WorkflowRow, definition: 
     Ok(Progress {
         workflow_id: state.id.clone(),
         status: state.status,
+        definition: row.definition_id.clone(),
+        business_key: state.keys.business_key.clone(),
         progress: (100 * state.ended_steps() / state.steps.len().max(1)) as f64 / 100.0,
         current_step: current.map(|step| definition.steps[step].id.clone()),
         started_at: state.started_at,
@@ -171,15 +201,23 @@ pub(super) fn progress(tx: &mut dyn Transaction, row: &WorkflowRow, definition: 
 }
 
 fn steps(definition: &Definition, states: Steps) -> BTreeMap<StepId, StepProgress> {
-    let progress = states.into_iter().map(|step| StepProgress {
-        status: step.status,
-        started_at: step.started_at,
-        completed_at: step.ended_at,
-        result: step.result,
-        error: step.error,
-        needs_decision: step.needs,
-        warnings: step.warnings,
-    });
+    let progress = states
+        .into_iter()
+        .zip(&definition.steps)
+        .map(|(step, defined)| StepProgress {
+            status: step.status,
+            started_at: step.started_at,
+            completed_at: step.ended_at,
+            result: step.result,
+            error: step.error,
+            question: step.question,
+            options: match &defined.kind {
+                Kind::HumanTask { options, .. } if step.status == StepStatus::Running => options.clone(),
+                _ => Vec::new(),
+            },
+            needs_decision: step.needs,
+            warnings: step.warnings,
+        });
     definition
         .steps
         .iter()

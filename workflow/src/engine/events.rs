@@ -11,6 +11,7 @@ use db::{DbError, Json, Transaction};
 use db_service::vault::Vault;
 
 use crate::model::external::ExternalEvent;
+use crate::model::keys::Keys;
 use crate::model::start_request::StartPlan;
 use crate::store;
 use crate::store::events::{self, NewWait};
@@ -96,6 +97,10 @@ pub(crate) fn trigger(
             body_hash: String::new(),
             follows,
             cause: cause.clone(),
+            keys: Keys {
+                business_key: None,
+                data_subject: event.data_subject.clone(),
+            },
         };
         let start = StartTask {
             owner: owner.clone(),

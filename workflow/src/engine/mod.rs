@@ -2,9 +2,10 @@
 //!
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
-//! - `events`: external events, and the steps that wait for them
+//! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
 //! - `cache`: large states between their transitions
 
+pub(crate) mod approvals;
 mod cache;
 pub(crate) mod chains;
 mod context;

@@ -9,6 +9,7 @@ use workflow_api::events::Notification;
 use workflow_api::{StepStatus, WorkflowStatus};
 
 use super::events;
+use crate::model::approval::human_task;
 use crate::model::external::{ExternalEvent, end_event_name};
 use crate::model::state::State;
 use crate::model::steps::Changes;
@@ -73,12 +74,14 @@ pub(super) fn notify(
             status: state.status,
             step: step.map(|step| definition.steps[step].id.clone()),
             reason: step.map_or(&state.reason, |step| &state.steps[step].needs).clone(),
+            business_key: state.keys.business_key.clone(),
+            task: step.and_then(|step| human_task(definition, state, step)),
         };
         let data = Json::from_serialize(&notification).map_err(Error::internal)?;
         let id = format!("{}.tell.{}.{index}", state.id, workflow.log_length);
         let task = NotifyTask {
             owner: owner.clone(),
-            message: submission(&name, data.clone()),
+            message: submission(&name, data.clone(), state.keys.data_subject.as_deref()),
             chain: state.chain.clone(),
         };
         Task::Notify(db::Json(task)).enqueue(tx, vault, &id, now)?;
@@ -88,6 +91,7 @@ pub(super) fn notify(
                 name,
                 key: state.id.to_string(),
                 data,
+                data_subject: state.keys.data_subject.clone(),
             };
             if events::publish(tx, vault, owner, &event, now)? && !state.follows {
                 events::trigger(tx, vault, owner, &event, &state.chain, true, now)?;
@@ -98,8 +102,14 @@ pub(super) fn notify(
 }
 
 /// The request to the distributor. It is stored with its job, so it leaves out the optional fields of a submission.
-fn submission(data_type: &str, payload: Json) -> Json {
-    Json::object([("data_type", data_type.into()), ("payload", payload)])
+/// With the `data_subject`, the distributor can export and erase its copy.
+fn submission(data_type: &str, payload: Json, data_subject: Option<&str>) -> Json {
+    let metadata = data_subject.map(|person| ("metadata", Json::object([("data_subject", person.into())])));
+    Json::object(
+        [("data_type", data_type.into()), ("payload", payload)]
+            .into_iter()
+            .chain(metadata),
+    )
 }
 
 #[cfg(test)]
@@ -108,7 +118,7 @@ mod tests {
 
     #[test]
     fn the_distributor_reads_a_notification_as_a_submission_to_all_subscribers() {
-        let request = super::submission("workflow_failed", 7.into()).to_string();
+        let request = super::submission("workflow_failed", 7.into(), Some("c-7")).to_string();
         let read: Submission = serde_json::from_str(&request).unwrap();
         assert_eq!(
             (read.data_type.as_str(), read.payload.get(), read.is_published()),

@@ -19,6 +19,7 @@ use crate::model::event::Event;
 use crate::model::start_request::{StartPlan, StartRequest, Target};
 use crate::model::state::State;
 use crate::store;
+use crate::store::privacy::Person;
 use crate::store::queue::StartTask;
 use crate::store::workflows::{self, WorkflowRow};
 use workflow_document::definition::Definition;
@@ -67,11 +68,16 @@ pub(crate) fn requested(
     let plan = request.plan(definition.id.clone(), version, document_hash, prepared?.input);
     let mut state = new_state(&plan, &definition);
     let workflow_id = state.id.clone();
+    let about_keys = state.fill_keys(&definition);
+    warnings.extend_from_slice(&about_keys);
     state.chain = link(owner, &plan, &state).admit_or_reject(tx, now)?;
     let row = workflows::insert(tx, &engine.vault, owner, &plan, state, now)?;
-    let status = LockedWorkflow::new(engine, row, definition)
-        .apply_events(tx, [Event::Started], now)?
-        .status;
+    let mut workflow = LockedWorkflow::new(engine, row, definition);
+    workflow.actor.clone_from(&request.actor);
+    let events = [Event::Started]
+        .into_iter()
+        .chain(about_keys.into_iter().map(Event::Warned));
+    let status = workflow.apply_events(tx, events, now)?.status;
     Ok((
         Started {
             workflow_id,
@@ -129,6 +135,7 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
         Err(limit) => return fail_triggered(engine, tx, task, &limit.report(&plan.cause, &plan.definition_id), now),
     };
     state.triggered_at = task.triggered_at;
+    warnings.extend(state.override_keys(&definition));
     let row = insert_triggered(engine, tx, task, state, now)?;
     let events = [Event::Started]
         .into_iter()
@@ -149,7 +156,9 @@ pub(crate) fn fail_triggered(
     if workflows::find_by_key(tx, &task.owner, &task.plan.key)?.is_some() {
         return Ok(());
     }
-    let mut state = new_state(&task.plan, &*engine.definition(tx, &task.plan.document_hash)?);
+    let definition = engine.definition(tx, &task.plan.document_hash)?;
+    let mut state = new_state(&task.plan, &definition);
+    state.override_keys(&definition);
     (state.status, state.reason) = (WorkflowStatus::Failed, Some(format!("it was not run: {reason}")));
     (state.started_at, state.ended_at) = (now, Some(now));
     engine.metrics.count_end(tx, &state, now);
@@ -167,6 +176,10 @@ fn insert_triggered(
     let row = workflows::insert(tx, &engine.vault, &task.owner, &task.plan, state, now)?;
     let field = |name: &str| task.plan.input[name].as_str().unwrap_or_default();
     store::events::consume(tx, &row.state.id, field("event"), field("id"))?;
+    if let Some(data_subject) = row.state.keys.data_subject.clone() {
+        let owner = task.owner.clone();
+        store::privacy::tag_event(tx, &Person { owner, data_subject }, field("event"), field("id"))?;
+    }
     Ok(row)
 }
 
@@ -174,6 +187,7 @@ fn insert_triggered(
 fn new_state(plan: &StartPlan, definition: &Definition) -> State {
     let mut state = State::new(Uuid::now_v7().to_string().into(), definition, plan.input.clone());
     state.follows = plan.follows;
+    state.keys = plan.keys.clone();
     state
 }
 

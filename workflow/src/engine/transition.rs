@@ -14,8 +14,8 @@ use workflow_api::workflows::LogEvent;
 use workflow_api::{WorkflowId, WorkflowStatus};
 
 use super::context::Engine;
-use super::events;
 use super::notify::{Snapshot, notify};
+use super::{approvals, events};
 use crate::model::apply::apply;
 use crate::model::attempt::KEY_LIFETIME;
 use crate::model::event::{Command, Event, JobKey};
@@ -31,6 +31,8 @@ pub(crate) struct LockedWorkflow<'a> {
     engine: &'a Engine,
     pub(crate) row: WorkflowRow,
     pub(crate) definition: Arc<Definition>,
+    /// The name of the key whose request causes the first event, for the log.
+    pub(crate) actor: Option<String>,
     /// The jobs stored since the workflow was locked.
     next: Next,
 }
@@ -61,6 +63,7 @@ impl<'a> LockedWorkflow<'a> {
             engine,
             row,
             definition,
+            actor: None,
             next: Next::default(),
         }
     }
@@ -91,6 +94,7 @@ impl<'a> LockedWorkflow<'a> {
             let commands = apply(&self.definition, &mut self.row.state, event, now)?;
             self.log(tx, line, now)?;
             for command in commands {
+                approvals::track(tx, &self.row, &self.definition, &command, now)?;
                 events.extend(self.execute(tx, command, now)?);
             }
         }
@@ -117,6 +121,7 @@ impl<'a> LockedWorkflow<'a> {
                 event,
                 step: step.map(|step| &self.definition.steps[step].id),
                 details: details.map(|text| self.engine.vault.seal_payload(text)).transpose()?,
+                actor: self.actor.take(),
             };
             workflows::append_log(tx, &entry)?;
         }

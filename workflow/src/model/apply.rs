@@ -187,7 +187,10 @@ impl Machine<'_> {
                 self.commands.push(Command::DeleteJob(job));
                 self.fail(job.step, "the event did not come in time");
             }
-            Kind::HumanTask { .. } => self.fail(job.step, "nobody decided in time"),
+            Kind::HumanTask { .. } => {
+                self.commands.push(Command::DeleteJob(job));
+                self.fail(job.step, "nobody decided in time");
+            }
             Kind::Call(_) => {}
         }
     }

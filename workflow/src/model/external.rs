@@ -20,6 +20,7 @@ pub(crate) struct ExternalEvent {
     /// What it is about. It may be empty.
     pub(crate) key: String,
     pub(crate) data: Json,
+    pub(crate) data_subject: Option<String>,
 }
 
 impl ExternalEvent {

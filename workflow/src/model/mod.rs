@@ -13,11 +13,13 @@
 //! - `start_request`, `external`, `services`: what requests may contain; `statistics`: figures about past runs
 
 pub(crate) mod apply;
+pub(crate) mod approval;
 pub(crate) mod attempt;
 mod evaluate;
 pub(crate) mod event;
 pub(crate) mod external;
 mod graph;
+pub(crate) mod keys;
 pub(crate) mod log;
 mod machine;
 mod race;

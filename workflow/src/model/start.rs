@@ -74,7 +74,10 @@ impl Machine<'_> {
                 self.commands.push(Command::Await { job, name, key, since });
                 self.now + *timeout
             }
-            Kind::HumanTask { timeout, .. } => self.now + *timeout,
+            Kind::HumanTask { question, timeout, .. } => {
+                self.ask(number, question.as_ref(), &values)?;
+                self.now + *timeout
+            }
         };
         self.commands.push(Command::SetTimer(job, fires_at));
         Ok(())

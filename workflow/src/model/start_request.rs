@@ -10,6 +10,7 @@ use workflow_api::DefinitionId;
 use workflow_api::document::field_names;
 use workflow_api::workflows::NamedStart;
 
+use super::keys::Keys;
 use workflow_document::definition::Definition;
 use workflow_document::size::{INPUT_MAX, check_size};
 
@@ -29,6 +30,9 @@ pub(crate) struct StartPlan {
     /// What led to this start.
     #[serde(default)]
     pub(crate) cause: Chain,
+    /// Those of the request, or of the triggering event.
+    #[serde(default, skip_serializing_if = "Keys::is_empty")]
+    pub(crate) keys: Keys,
 }
 
 /// A checked request.
@@ -38,6 +42,9 @@ pub(crate) struct StartRequest {
     pub(crate) input: Json,
     pub(crate) key: String,
     cause: Chain,
+    keys: Keys,
+    /// The name of the sender's key, for the log.
+    pub(crate) actor: Option<String>,
     body_hash: String,
     /// The hash with numbers rounded to 64 bits, as stored by releases that did not keep their digits.
     rounded_body_hash: String,
@@ -53,7 +60,7 @@ pub(crate) enum Target {
     },
     Inline {
         document: Json,
-        definition: Definition,
+        definition: Box<Definition>,
     },
 }
 
@@ -65,6 +72,7 @@ impl StartRequest {
         let input = body.as_object_mut().and_then(|fields| fields.remove("input"));
         let input = input.unwrap_or_default();
         check_size("input", &input, INPUT_MAX)?;
+        let keys = Keys::take(&mut body)?;
         let target = match text_field(&body, "workflow_definition_id")? {
             Some(id) => Target::Named {
                 id: id.into(),
@@ -72,7 +80,7 @@ impl StartRequest {
                 unknown_fields: unknown_fields(&body, has_input)?,
             },
             None => Target::Inline {
-                definition: Definition::inline(&body)?,
+                definition: Box::new(Definition::inline(&body)?),
                 document: body,
             },
         };
@@ -81,6 +89,8 @@ impl StartRequest {
             input,
             key,
             cause,
+            keys,
+            actor: None,
             body_hash,
             rounded_body_hash,
         })
@@ -116,6 +126,7 @@ impl StartRequest {
             body_hash: self.body_hash.clone(),
             follows: false,
             cause: self.cause.clone(),
+            keys: self.keys.clone(),
         }
     }
 }

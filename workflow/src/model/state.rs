@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use workflow_api::{WorkflowId, WorkflowStatus};
 use workflow_document::definition::Definition;
 
+use super::keys::Keys;
 pub(crate) use super::step_state::{StepState, WARNINGS_MAX};
 use super::steps::Steps;
 
@@ -25,6 +26,8 @@ pub(crate) struct State {
     /// The workflows that led to this one, and itself. Calls and notifications carry it.
     #[serde(default, skip_serializing_if = "Chain::is_empty")]
     pub(crate) chain: Chain,
+    #[serde(default, skip_serializing_if = "Keys::is_empty")]
+    pub(crate) keys: Keys,
     /// The final status once compensation has finished.
     pub(crate) ends_as: Option<WorkflowStatus>,
     /// Why it failed or was cancelled.
@@ -83,6 +86,7 @@ impl State {
             status: WorkflowStatus::Pending,
             follows: false,
             chain: Chain::default(),
+            keys: Keys::default(),
             ends_as: None,
             reason: None,
             input: Input {

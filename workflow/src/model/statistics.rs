@@ -4,57 +4,68 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
+use workflow_api::DefinitionId;
 use workflow_api::statistics::{DefinitionPerformance, Performance};
-use workflow_api::{DefinitionId, WorkflowStatus};
 
 /// The performance report covers this period before now.
 pub(crate) const WINDOW: Duration = Duration::from_hours(24);
+/// Most durations that the performance report reads.
+const SAMPLES_MAX: usize = 50_000;
 
-/// A workflow that has ended.
+/// How many workflows of a definition have ended.
 #[derive(Debug, Deserialize)]
-pub(crate) struct EndedRun {
-    definition_id: DefinitionId,
-    status: WorkflowStatus,
-    /// Negative if the clock was set back.
-    took_ms: i64,
+pub(crate) struct Outcomes {
+    name: DefinitionId,
+    completed: usize,
+    /// Failed or cancelled.
+    others: usize,
 }
 
-/// The value below which `share` of the sorted values lie.
-pub(crate) fn percentile(sorted: &[i64], share: f64) -> Option<i64> {
+/// The value below which `share` of the values lie. It reorders them.
+pub(crate) fn percentile(values: &mut [i64], share: f64) -> Option<i64> {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "a share of a length"
     )]
-    let at = (sorted.len() as f64 * share).ceil() as usize;
-    sorted.get(at.max(1) - 1).copied()
+    let rank = (values.len() as f64 * share).ceil() as usize;
+    (!values.is_empty()).then(|| *values.select_nth_unstable(rank.max(1) - 1).1)
 }
 
 pub(crate) fn seconds(ms: i64) -> f64 {
     ms as f64 / 1_000.0
 }
 
-/// Summarizes the workflows that ended within [`WINDOW`], by definition.
-pub(crate) fn performance(runs: Vec<EndedRun>) -> Performance {
-    let mut by_definition: BTreeMap<DefinitionId, (usize, Vec<i64>)> = BTreeMap::new();
-    for run in runs {
-        let (ended, completed_ms) = by_definition.entry(run.definition_id).or_default();
-        *ended += 1;
-        completed_ms.extend((run.status == WorkflowStatus::Completed).then_some(run.took_ms));
+/// How many durations to read for each definition. What rare definitions leave of [`SAMPLES_MAX`] goes to the frequent ones.
+pub(crate) fn sample_size(outcomes: &[Outcomes]) -> usize {
+    let mut counts: Vec<usize> = outcomes.iter().map(|outcomes| outcomes.completed).collect();
+    counts.sort_unstable();
+    let mut left = SAMPLES_MAX;
+    for (done, count) in counts.iter().enumerate() {
+        let share = left / (counts.len() - done);
+        if *count > share {
+            return share;
+        }
+        left -= count;
     }
-    let definitions = by_definition
-        .into_iter()
-        .map(|(definition, (ended, mut completed_ms))| {
-            completed_ms.sort_unstable();
-            DefinitionPerformance {
-                definition,
-                ended,
-                per_minute: ended as f64 / (WINDOW.as_secs() / 60) as f64,
-                success_rate: completed_ms.len() as f64 / ended as f64,
-                median_sec: percentile(&completed_ms, 0.5).map(seconds),
-                p95_sec: percentile(&completed_ms, 0.95).map(seconds),
-            }
-        });
+    SAMPLES_MAX
+}
+
+/// Summarizes the workflows that ended within [`WINDOW`], by definition.
+pub(crate) fn performance(mut outcomes: Vec<Outcomes>, mut took_ms: BTreeMap<DefinitionId, Vec<i64>>) -> Performance {
+    outcomes.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    let definitions = outcomes.into_iter().map(|outcomes| {
+        let mut took_ms = took_ms.remove(&outcomes.name).unwrap_or_default();
+        let ended = outcomes.completed + outcomes.others;
+        DefinitionPerformance {
+            definition: outcomes.name,
+            ended,
+            per_minute: ended as f64 / (WINDOW.as_secs() / 60) as f64,
+            success_rate: outcomes.completed as f64 / ended as f64,
+            median_sec: percentile(&mut took_ms, 0.5).map(seconds),
+            p95_sec: percentile(&mut took_ms, 0.95).map(seconds),
+        }
+    });
     Performance {
         hours: WINDOW.as_secs() / 3_600,
         definitions: definitions.collect(),
@@ -67,11 +78,25 @@ mod tests {
 
     #[test]
     fn percentiles_are_values_that_occur() {
-        let sorted: Vec<i64> = (1..=100).collect();
+        let mut values: Vec<i64> = (1..=100).rev().collect();
         assert_eq!(
-            (percentile(&sorted, 0.95), percentile(&sorted, 0.5)),
+            (percentile(&mut values, 0.95), percentile(&mut values, 0.5)),
             (Some(95), Some(50))
         );
-        assert_eq!((percentile(&[7], 0.5), percentile(&[], 0.5)), (Some(7), None));
+        assert_eq!((percentile(&mut [7], 0.5), percentile(&mut [], 0.5)), (Some(7), None));
+    }
+
+    #[test]
+    fn only_frequent_definitions_are_sampled() {
+        let size = |counts: &[usize]| {
+            let outcomes = counts.iter().map(|&completed| Outcomes {
+                name: "a".into(),
+                completed,
+                others: 0,
+            });
+            sample_size(&outcomes.collect::<Vec<_>>())
+        };
+        assert_eq!(size(&[10, SAMPLES_MAX - 10]), SAMPLES_MAX);
+        assert_eq!(size(&[SAMPLES_MAX, 10, SAMPLES_MAX]), (SAMPLES_MAX - 10) / 2);
     }
 }

@@ -50,6 +50,9 @@ pub(crate) struct StepState {
     /// Why a person has to decide.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<String>,
+    /// What a human task asks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) question: Option<String>,
     /// After a retry, the time from which events count for this step.
     #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
     pub(crate) events_since: Option<Timestamp>,

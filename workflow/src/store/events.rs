@@ -84,7 +84,7 @@ pub(crate) fn insert(
     now: Timestamp,
 ) -> Result<bool, DbError> {
     let stored = tx.execute(
-        "INSERT INTO events (id, owner, name, key, data, created_at) VALUES ($1, $2, $3, $4, $5, $6)
+        "INSERT INTO events (id, owner, name, key, data, created_at, data_subject) VALUES ($1, $2, $3, $4, $5, $6, $7)
          ON CONFLICT (owner, name, id) DO NOTHING",
         params![
             event.id,
@@ -92,7 +92,8 @@ pub(crate) fn insert(
             event.name,
             event.key,
             vault.seal_json(&event.data)?,
-            now
+            now,
+            event.data_subject
         ],
     )?;
     Ok(stored > 0)

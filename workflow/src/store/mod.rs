@@ -1,9 +1,14 @@
 //! All SQL of the service, by table. Every function is part of its caller's transaction.
 
+pub(crate) mod approvals;
 pub(crate) mod chains;
 pub(crate) mod definitions;
+pub(crate) mod deletion;
 pub(crate) mod events;
+pub(crate) mod lists;
 pub(crate) mod parts;
+mod planner;
+pub(crate) mod privacy;
 pub(crate) mod queue;
 pub(crate) mod retention;
 pub(crate) mod secrets;
@@ -22,4 +27,5 @@ pub(crate) const MIGRATIONS: Migrations = Migrations(&[
     include_str!("../../migrations/0003_chains.sql"),
     include_str!("../../migrations/0004_children.sql"),
     include_str!("../../migrations/0005_parts.sql"),
+    include_str!("../../migrations/0006_runs.sql"),
 ]);

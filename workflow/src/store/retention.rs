@@ -1,24 +1,21 @@
 //! Deletes ended workflows, old events and the counts of idle chains.
 
-use std::time::Duration;
-
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{DbError, Transaction, Value, params, sql};
+use db::{DbError, Transaction, Value, params};
 use jobs::JobState;
-use workflow_api::{WorkflowId, WorkflowStatus};
+use workflow_api::WorkflowStatus;
 
+use super::deletion::{BATCH, Candidate, Cause, delete_roots};
+use super::planner::{prefer_indexes, workflows_by};
 use super::queue::ARRIVAL_KIND;
 use crate::model::external::end_event_name;
 
-/// Workflows deleted in one transaction, so that others do not wait long.
-pub(crate) const BATCH: usize = 500;
-/// A document that nothing refers to is kept for this long, because a concurrent start may have just stored or reused it.
-const DOCUMENT_LIFETIME: Duration = Duration::from_hours(24);
 /// The condition for the parameters of a [`Selection`].
-const SELECTED: &str = "ended_at < $2 AND owner = $1 AND status IN ($3, $4, $5)";
+const SELECTED: &str = "ended_at < $2 AND parent_id IS NULL AND owner = $1 AND status IN ($3, $4, $5)";
 
-/// The workflows of one owner that ended before a time with one of these statuses.
+/// The workflows of one owner that ended before a time with one of these statuses. Items and child workflows go only
+/// with their root, which may still have to undo them.
 #[derive(Debug, Clone)]
 pub(crate) struct Selection {
     pub(crate) owner: TenantId,
@@ -33,40 +30,34 @@ impl Selection {
     }
 
     pub(crate) fn count(&self, tx: &mut dyn Transaction) -> Result<usize, DbError> {
-        tx.query_one(sql!("SELECT count(*) FROM workflows WHERE {SELECTED}"), &self.values()?)
+        let table = workflows_by(tx, "workflows_ended");
+        tx.query_one(
+            &format!("SELECT count(*) FROM {table} WHERE {SELECTED}"),
+            &self.values()?,
+        )
     }
 
     /// Returns the number of deleted workflows.
     pub(crate) fn delete_batch(&self, tx: &mut dyn Transaction) -> Result<usize, DbError> {
-        let sql = sql!("SELECT id FROM workflows WHERE {SELECTED} ORDER BY ended_at LIMIT {BATCH}");
-        let ids = tx.query_as(sql, &self.values()?)?;
-        delete(tx, &ids, self.before)
+        let lock = tx.for_update();
+        delete_oldest(tx, SELECTED, &self.values()?, lock)
     }
 }
 
 /// Deletes a batch of the workflows of all owners that ended before a time. Returns their number.
-pub(crate) fn delete_workflows(tx: &mut dyn Transaction, before: Timestamp, now: Timestamp) -> Result<usize, DbError> {
-    let sql = "SELECT id FROM workflows WHERE ended_at < $1 ORDER BY ended_at LIMIT $2";
-    let ids = tx.query_as(sql, params![before, BATCH])?;
-    delete(tx, &ids, now)
+pub(crate) fn delete_workflows(tx: &mut dyn Transaction, before: Timestamp) -> Result<usize, DbError> {
+    let lock = tx.skip_locked();
+    delete_oldest(tx, "ended_at < $1 AND parent_id IS NULL", params![before], lock)
 }
 
-fn delete(tx: &mut dyn Transaction, ids: &[WorkflowId], now: Timestamp) -> Result<usize, DbError> {
-    for id in ids {
-        tx.execute("DELETE FROM workflow_log WHERE workflow_id = $1", params![id])?;
-        tx.send("DELETE FROM workflow_parts WHERE workflow_id = $1", params![id])?;
-        tx.execute("DELETE FROM events_taken WHERE workflow_id = $1", params![id])?;
-        tx.execute("DELETE FROM workflows WHERE id = $1", params![id])?;
-    }
-    if !ids.is_empty() {
-        tx.execute(
-            "DELETE FROM workflow_documents WHERE used_at < $1
-                 AND NOT EXISTS (SELECT 1 FROM workflows WHERE document_hash = hash)
-                 AND NOT EXISTS (SELECT 1 FROM workflow_definitions WHERE document_hash = hash)",
-            params![now - DOCUMENT_LIFETIME],
-        )?;
-    }
-    Ok(ids.len())
+/// `lock` keeps the selected workflows from being retried meanwhile.
+fn delete_oldest(tx: &mut dyn Transaction, condition: &str, values: &[Value], lock: &str) -> Result<usize, DbError> {
+    let (columns, table) = (db::columns::<Candidate>(), workflows_by(tx, "workflows_ended"));
+    let sql = format!("SELECT {columns} FROM {table} WHERE {condition} ORDER BY ended_at LIMIT {BATCH} {lock}");
+    prefer_indexes(tx)?;
+    let roots: Vec<Candidate> = tx.query_as(&sql, values)?;
+    delete_roots(tx, &roots, Cause::Age)?;
+    Ok(roots.len())
 }
 
 /// Deletes the events before a time, and the ends of workflows before another, unless a queued arrival may still need one.

@@ -1,14 +1,12 @@
 //! Workflows and their logs.
 
-use std::time::Duration;
-
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{DbError, Transaction, params, select, to_value};
+use db::{DbError, Transaction, params, select};
 use db_service::vault::{StoredJson, StoredPayload, Vault};
 use serde::{Deserialize, Serialize};
-use workflow_api::workflows::{ListQuery, LogEntry, LogEvent, WorkflowSummary};
-use workflow_api::{DefinitionId, StatusFilter, StepId, WorkflowId, WorkflowStatus};
+use workflow_api::workflows::{LogEntry, LogEvent};
+use workflow_api::{DefinitionId, StepId, WorkflowId, WorkflowStatus};
 use workflow_document::definition::Definition;
 
 use super::parts::{Loaded, Parts};
@@ -16,8 +14,6 @@ use crate::model::start_request::StartPlan;
 use crate::model::state::State;
 use crate::model::steps::Changes;
 
-/// A workflow that does not wait by design is stuck if no step ends for this long.
-pub(super) const STUCK_AFTER: Duration = Duration::from_mins(30);
 /// Most entries of a log that are read.
 const LOG_MAX: usize = 1_000;
 
@@ -82,6 +78,7 @@ pub(crate) struct NewLogEntry<'a> {
     pub(crate) event: LogEvent,
     pub(crate) step: Option<&'a StepId>,
     pub(crate) details: Option<StoredPayload>,
+    pub(crate) actor: Option<String>,
 }
 
 pub(crate) fn insert(
@@ -101,6 +98,8 @@ pub(crate) fn insert(
         definition_id: &'a DefinitionId,
         version: &'a str,
         document_hash: &'a str,
+        business_key: Option<&'a str>,
+        data_subject: Option<&'a str>,
         status: WorkflowStatus,
         needs_decision: bool,
         is_waiting: bool,
@@ -121,6 +120,8 @@ pub(crate) fn insert(
         definition_id: &plan.definition_id,
         version: &plan.version,
         document_hash: &plan.document_hash,
+        business_key: state.keys.business_key.as_deref(),
+        data_subject: state.keys.data_subject.as_deref(),
         status: state.status,
         needs_decision: false,
         is_waiting: false,
@@ -217,37 +218,6 @@ pub(crate) fn find_by_key(
         "FROM workflows WHERE owner = $1 AND idempotency_key = $2"
     );
     tx.query_opt(sql, params![owner, key])
-}
-
-/// The newest workflows that match `query`. `status` and `limit` are its checked values.
-pub(crate) fn list(
-    tx: &mut dyn Transaction,
-    owner: &TenantId,
-    query: &ListQuery,
-    status: Option<StatusFilter>,
-    limit: usize,
-    now: Timestamp,
-) -> Result<Vec<WorkflowSummary>, DbError> {
-    let (definition, after) = (query.definition.as_deref(), query.after.as_deref());
-    let mut values = params![owner, definition.unwrap_or_default(), after.unwrap_or_default(), limit].to_vec();
-    let condition = match status {
-        None => "TRUE",
-        Some(StatusFilter::NeedsDecision) => "needs_decision = 1",
-        Some(StatusFilter::Stuck) => {
-            values.push(to_value(&(now - STUCK_AFTER))?);
-            "(needs_decision = 1 OR (ended_at IS NULL AND is_waiting = 0 AND progressed_at < $5))"
-        }
-        Some(StatusFilter::Status(status)) => {
-            values.push(to_value(&status)?);
-            "status = $5"
-        }
-    };
-    let sql = format!(
-        "SELECT id AS workflow_id, definition_id AS definition, version, status, needs_decision, started_at, ended_at AS completed_at
-         FROM workflows WHERE owner = $1 AND {condition} AND ($2 = '' OR definition_id = $2) AND ($3 = '' OR id < $3)
-         ORDER BY id DESC LIMIT $4"
-    );
-    tx.query_as(&sql, &values)
 }
 
 pub(crate) fn append_log(tx: &mut dyn Transaction, entry: &NewLogEntry<'_>) -> Result<(), DbError> {

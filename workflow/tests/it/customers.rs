@@ -47,6 +47,8 @@ async fn a_customer_decides_its_own_tasks_and_learns_nothing_else() {
     }
     for (method, path) in [
         (Method::GET, "/workflows"),
+        (Method::GET, "/workflows/approvals"),
+        (Method::POST, "/workflows/export"),
         (Method::GET, &format!("/workflows/{id}")),
         (Method::POST, &format!("/workflows/{id}/cancel")),
         (Method::POST, "/workflows"),
@@ -56,6 +58,18 @@ async fn a_customer_decides_its_own_tasks_and_learns_nothing_else() {
     ] {
         assert_eq!(call(customer, method, path, document.clone()).await.0, 403, "{path}");
     }
+    for (tenant, total) in [("default", 2), ("other", 0)] {
+        let (_, tasks) = call((ADMIN, tenant), Method::GET, "/workflows/approvals", Value::Null).await;
+        assert_eq!(tasks["total"], total, "{tasks}");
+    }
     assert_eq!(decide(customer, "sign").await.0, 200);
     assert_eq!(decide(admin, "staff").await.0, 200);
+
+    let path = format!("/workflows/{id}");
+    call(admin, Method::POST, &format!("{path}/cancel"), json!({})).await;
+    assert_eq!(call((ADMIN, "other"), Method::DELETE, &path, Value::Null).await.0, 404);
+    let (_, details) = call(admin, Method::GET, &path, Value::Null).await;
+    let log = details["log"].as_array().unwrap().iter();
+    let actors: Vec<_> = log.map(|entry| entry["actor"].as_str().unwrap()).collect();
+    assert_eq!(actors, [ADMIN, CUSTOMER, ADMIN, ADMIN]);
 }

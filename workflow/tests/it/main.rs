@@ -4,11 +4,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
+mod approvals;
 mod chains;
 mod customers;
+mod deletion;
 mod documents;
 mod encryption;
 mod events;
+mod lists;
 mod many;
 mod program;
 mod requests;

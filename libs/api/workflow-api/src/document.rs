@@ -28,6 +28,8 @@ pub const ATTEMPTS_MAX: u32 = 100;
 /// Most options of a human task, and the most characters of one.
 pub const OPTIONS_MAX: usize = 20;
 pub const OPTION_MAX: usize = 100;
+/// Longest question of a human task once it is filled in, in characters.
+pub const QUESTION_MAX: usize = 2_000;
 
 /// The names of the fields of a struct, in the order of their declaration.
 #[must_use]
@@ -62,6 +64,10 @@ pub struct Document {
     /// The inputs by name. Expressions can then read only these, and each start is checked against them.
     pub inputs: Option<BTreeMap<String, Input>>,
     pub trigger: Option<Trigger>,
+    /// What a run is about, such as `${input.order}`. Runs can be listed by it.
+    pub business_key: Option<TextOrNumber>,
+    /// The person whose data a run holds, such as `${input.customer}`. That data can be exported and erased.
+    pub data_subject: Option<TextOrNumber>,
     #[schemars(length(min = 1, max = STEPS_MAX))]
     pub steps: Vec<Step>,
     /// Only in a request that starts the document.
@@ -175,6 +181,8 @@ pub struct EventFields {
 
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct HumanTaskFields {
+    /// What the person is asked, such as `Fly ${input.weight} kg?`. It is filled in when the step starts.
+    pub question: Option<String>,
     pub role: Option<Role>,
     /// The choices of a `human_task`. Any but the first fails the step.
     #[schemars(length(min = 1, max = OPTIONS_MAX), inner(length(min = 1, max = OPTION_MAX)))]

@@ -6,7 +6,9 @@ use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
+use crate::approvals::HumanTask;
 use crate::ids::{DefinitionId, EventId, LINE_PATTERN, StepId, WorkflowId};
+use crate::privacy::SearchKey;
 use crate::status::WorkflowStatus;
 
 /// The names of the events with which workflows end begin with this.
@@ -28,6 +30,10 @@ pub struct NewEvent {
     pub key: Option<Json>,
     #[serde(default)]
     pub data: Json,
+    /// The person whose export includes the event, and whose erasure deletes it.
+    #[serde(default)]
+    #[schemars(with = "Option<SearchKey>")]
+    pub data_subject: Json,
     /// Every webhook message has one, but an event counts from its arrival.
     #[schemars(skip)]
     pub timestamp: Option<IgnoredAny>,
@@ -105,4 +111,9 @@ pub struct Notification {
     pub status: WorkflowStatus,
     pub step: Option<StepId>,
     pub reason: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub business_key: Option<String>,
+    /// Only in `workflow_approval`.
+    #[serde(flatten)]
+    pub task: Option<HumanTask>,
 }

@@ -8,6 +8,7 @@
     reason = "a comment that repeats a field's name would only clutter the API document"
 )]
 
+pub mod approvals;
 pub mod bulk;
 pub mod checks;
 pub mod children;
@@ -16,6 +17,7 @@ pub mod document;
 pub mod events;
 mod ids;
 pub mod inputs;
+pub mod privacy;
 pub mod services;
 pub mod statistics;
 mod status;

@@ -5,11 +5,23 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{DefinitionId, WorkflowId};
+use crate::workflows::LIMIT_MAX;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct SlowQuery {
+    #[schemars(range(min = 1, max = LIMIT_MAX), extend("default" = LIMIT_MAX))]
+    pub limit: Option<i64>,
+    /// The `next` of the previous page.
+    pub after: Option<String>,
+}
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SlowWorkflows {
     pub count: usize,
+    /// By definition, oldest first.
     pub items: Vec<SlowWorkflow>,
+    /// The `after` of the next page, or null on the last one. A page can be short or empty and still have one.
+    pub next: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -34,7 +46,7 @@ pub struct DefinitionPerformance {
     pub definition: DefinitionId,
     pub ended: usize,
     pub per_minute: f64,
-    /// The share of the ended workflows that completed. The durations are theirs.
+    /// The share of the ended workflows that completed. The durations are theirs, or beyond 50,000 in all, those of the latest.
     pub success_rate: f64,
     pub median_sec: Option<f64>,
     pub p95_sec: Option<f64>,

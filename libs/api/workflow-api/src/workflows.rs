@@ -8,13 +8,15 @@ use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::children::Parent;
 use crate::document::Document;
-use crate::ids::{DefinitionId, NAME_PATTERN, StepId, WorkflowId};
+use crate::ids::{DefinitionId, LINE_PATTERN, NAME_PATTERN, StepId, WorkflowId};
+use crate::privacy::SearchKey;
 use crate::status::{StatusFilter, StepStatus, WorkflowStatus};
 
 /// The largest and the default page size.
 pub const LIMIT_MAX: usize = 1_000;
-pub const LIMIT_DEFAULT: i64 = 100;
+pub const LIMIT_DEFAULT: usize = 100;
 /// Longest reason for a cancellation, in characters.
 pub const REASON_MAX: usize = 1_000;
 
@@ -40,6 +42,14 @@ pub struct NamedStart {
     pub version: Option<String>,
     #[serde(default)]
     pub input: Json,
+    /// Overrides the document's `business_key`.
+    #[serde(default, skip_serializing_if = "Json::is_null")]
+    #[schemars(with = "Option<SearchKey>")]
+    pub business_key: Json,
+    /// Overrides the document's `data_subject`.
+    #[serde(default, skip_serializing_if = "Json::is_null")]
+    #[schemars(with = "Option<SearchKey>")]
+    pub data_subject: Json,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -76,6 +86,9 @@ pub struct Decision {
 pub struct Progress {
     pub workflow_id: WorkflowId,
     pub status: WorkflowStatus,
+    pub definition: DefinitionId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub business_key: Option<String>,
     /// The share of the steps that have ended.
     #[schemars(range(min = 0, max = 1))]
     pub progress: f64,
@@ -105,6 +118,12 @@ pub struct StepProgress {
     pub result: Json,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// What a human task asks, once it has started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub question: Option<String>,
+    /// The choices of a human task, while it waits for a decision.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<String>,
     /// Why a person has to retry or skip the step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub needs_decision: Option<String>,
@@ -122,6 +141,8 @@ pub struct Details {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     pub input: Json,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_subject: Option<String>,
     /// The latest entries, oldest first.
     pub log: Vec<LogEntry>,
 }
@@ -132,6 +153,9 @@ pub struct LogEntry {
     pub event: LogEvent,
     pub step: Option<StepId>,
     pub details: Option<String>,
+    /// The name of the key whose request caused the entry. There are keys only with `SECURE=1`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub actor: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -162,6 +186,12 @@ pub struct ListQuery {
     #[schemars(extend("enum" = StatusFilter::names()))]
     pub status: Option<String>,
     pub definition: Option<DefinitionId>,
+    #[schemars(length(min = 1, max = KEY_MAX), pattern(LINE_PATTERN))]
+    pub business_key: Option<String>,
+    /// Only the items and child workflows of this workflow. Without it, items appear only as `stuck`.
+    pub parent: Option<WorkflowId>,
+    /// Only those that this step of `parent` has started.
+    pub step: Option<StepId>,
     #[schemars(range(min = 1, max = LIMIT_MAX), extend("default" = LIMIT_DEFAULT))]
     pub limit: Option<i64>,
     /// The `next` of the previous page.
@@ -186,4 +216,8 @@ pub struct WorkflowSummary {
     pub needs_decision: bool,
     pub started_at: Timestamp,
     pub completed_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub business_key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Parent>,
 }

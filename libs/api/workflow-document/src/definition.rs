@@ -25,6 +25,9 @@ pub struct Definition {
     /// The indexes of all steps, each after those that it depends on.
     pub sorted: Vec<usize>,
     pub trigger: Option<Trigger>,
+    /// The templates of the keys by which a run is found. They read only `input`.
+    pub business_key: Option<Template>,
+    pub data_subject: Option<Template>,
     /// Probable mistakes in the document.
     pub warnings: Vec<String>,
 }
@@ -92,6 +95,7 @@ pub enum Kind {
     },
     /// Waits for a person. Any option but the first one means that the step fails.
     HumanTask {
+        question: Option<Template>,
         role: Role,
         options: Vec<String>,
         timeout: Duration,

@@ -8,7 +8,7 @@
 //! - `findings`: collects errors and warnings
 //! - `names`: which fields exist, and which misspellings are rejected
 //! - `outline`: the ids, types and dependencies of all steps
-//! - `step`, `action`, `events`, `inputs`: the parts of a document
+//! - `step`, `action`, `events`, `inputs`, `keys`: the parts of a document
 //! - `compile`: compiles expressions; `expressions`: checks what they read
 
 mod action;
@@ -18,6 +18,7 @@ mod expressions;
 mod fields;
 mod findings;
 mod inputs;
+mod keys;
 mod names;
 mod outline;
 mod step;
@@ -115,6 +116,7 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
             );
         }
     }
+    let [business_key, data_subject] = ["business_key", "data_subject"].map(|field| keys::template(&fields, field));
     Ok(Definition {
         id: id?.into(),
         version: version?,
@@ -124,6 +126,8 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
         steps: steps?,
         sorted: outline.graph.sorted,
         trigger: trigger?,
+        business_key: business_key?,
+        data_subject: data_subject?,
         warnings: Vec::new(),
     })
 }

@@ -136,7 +136,9 @@ impl<'a> StepParser<'a> {
             self.fields.choice("role", Role::ALL, Role::name),
             self.duration("timeout"),
         );
+        let question = self.expressions(self.fields, Moment::Start).text("question");
         Ok(Kind::HumanTask {
+            question: question?,
             role: role?,
             options: options?,
             timeout: timeout?.unwrap_or(TIMEOUT_DEFAULT),
