@@ -160,9 +160,7 @@ mod tests {
         assert_eq!(run.stored().await.status, WorkflowStatus::Completed);
         let parts = run.parts().await;
         assert!(parts.len() == 61 && parts.iter().all(|part| part.starts_with("sealed:")));
-        let deleted = run
-            .db
-            .write(|tx| retention::delete_workflows(tx, Timestamp::MAX, Timestamp::EPOCH));
+        let deleted = run.db.write(|tx| retention::delete_workflows(tx, Timestamp::MAX));
         assert_eq!((deleted.await.unwrap(), run.parts().await.len()), (1, 0));
     }
 
