@@ -59,8 +59,8 @@ TABLES = {
         (r"\w+ /api/v1/(destinations|reporting)/.*", "customer operator"),
     ],
     "workflow": [
-        (r"POST /api/v1/workflows/callbacks/x/x", PUBLIC),
-        (r"GET /api/v1/.*|POST /api/v1/workflows/bulk/status", STAFF),
+        (r"POST /api/v1/workflows/callbacks/x/x|GET /api/v1/workflows/schema.json", PUBLIC),
+        (r"GET /api/v1/.*|POST /api/v1/workflows/(bulk/status|validate)", STAFF),
         (r"POST .*/decide", "customer operator"),
         (r"\w+ .*/(workflow-definitions.*|services/x|cleanup|webhooks|export|erase)|DELETE /api/v1/workflows/x", ""),
         (r"POST /api/v1/(workflows.*|events)", "operator"),

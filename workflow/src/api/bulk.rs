@@ -65,6 +65,14 @@ pub(super) async fn start(
     app.need_room()?;
     reject_ignored_limits(&warnings, &["dry_run"])?;
     check_count("workflows", body.workflows.len())?;
+    if let Some(number) = body
+        .workflows
+        .iter()
+        .position(|item| item["dry_run"].as_bool() == Some(true))
+    {
+        let issue = "only POST /workflows has dry runs, so nothing was started";
+        return Err(Error::invalid(format!("workflows[{number}].dry_run"), issue).into());
+    }
     let (key, cause) = (idempotency_key(&headers)?, Chain::from_headers(&headers)?);
     each(body.workflows, async |number, workflow| {
         let request = StartRequest::new(workflow, format!("{key}.{number}"), cause.clone())?;

@@ -2,31 +2,44 @@
 
 use error::Error;
 use http::StatusCode;
-use service::http::{ApiError, Json, Path};
+use service::http::{ApiError, Json, Path, Query, Warnings};
+use workflow_api::checks::DryRunQuery;
 use workflow_api::definitions::{AddedDefinition, ChangedDefinition, DefinitionList, StatusChange, VersionList};
 use workflow_api::{DefinitionId, DefinitionStatus};
 
-use super::app::{AppState, JsonResult, Owner};
+use super::app::{AppState, JsonResult, Owner, reject_ignored_limits};
+use super::document_body::DocumentBody;
 use crate::engine::definitions;
+use crate::model::start_request::take_dry_run;
 use crate::store;
-use workflow_document::definition::Definition;
+use workflow_document::definition::Source;
+use workflow_document::{Located, Review};
 
 pub(super) async fn add(
     app: AppState,
     Owner(owner): Owner,
-    Json(document): Json<expr::Json>,
+    warnings: Warnings,
+    Query(query): Query<DryRunQuery>,
+    body: DocumentBody,
 ) -> Result<(StatusCode, Json<AddedDefinition>), ApiError> {
-    let definition = Definition::new(&document)?;
-    app.write(move |engine, tx, now| {
-        let existing = definitions::add(tx, &engine.vault, &owner, &definition, &document, now)?;
-        let added = AddedDefinition {
-            id: definition.id.clone(),
-            version: definition.version.clone(),
-            warnings: definitions::warnings(engine, tx, &owner, &definition, existing.as_ref(), now)?,
-        };
-        Ok((existing.map_or(StatusCode::CREATED, |_| StatusCode::OK), Json(added)))
-    })
-    .await
+    let Located { mut json, positions } = body.object()?;
+    reject_ignored_limits(&warnings, &["dry_run"])?;
+    let is_dry_run = take_dry_run(&mut json)? || query.dry_run == Some(true);
+    let definition = Review::new(&json, Some(&positions), Source::Definition).accept();
+    let now = app.clock.timestamp();
+    let (added, is_new) = match definition {
+        Ok(definition) if !is_dry_run => {
+            app.write(move |engine, tx, now| definitions::add(engine, tx, &owner, &definition, &json, now))
+                .await?
+        }
+        definition => {
+            let check = app.read(move |engine, tx| definitions::check(engine, tx, &owner, &definition, &json, now));
+            let mut checked = check.await?;
+            checked.dry_run = is_dry_run;
+            (checked, false)
+        }
+    };
+    Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(added)))
 }
 
 pub(super) async fn list(app: AppState, Owner(owner): Owner) -> JsonResult<DefinitionList> {
@@ -69,6 +82,28 @@ pub(super) async fn set_status(
         }
         let (id, version) = (id.clone(), version.clone());
         Ok(Json(ChangedDefinition { id, version, status }))
+    })
+    .await
+}
+
+/// Deletes a version. Its workflows keep their document.
+pub(super) async fn remove(
+    app: AppState,
+    Owner(owner): Owner,
+    warnings: Warnings,
+    Path((id, version)): Path<(DefinitionId, String)>,
+) -> JsonResult<ChangedDefinition> {
+    reject_ignored_limits(&warnings, &["dry_run"])?;
+    app.write(move |_, tx, now| {
+        let stored = definitions::find(tx, &owner, &id, Some(&version))?;
+        if !store::definitions::delete(tx, &owner, &stored, now)? {
+            return Err(Error::conflict("the version was changed meanwhile; try again"));
+        }
+        Ok(Json(ChangedDefinition {
+            id: stored.id,
+            version: stored.version,
+            status: stored.status,
+        }))
     })
     .await
 }

@@ -8,15 +8,17 @@ use service::http::Routes;
 use service::http::openapi::SERVICE_TAG;
 use service::http::route::{self, Route, delete, get, post, put};
 use workflow_api::document::Document;
-use workflow_api::workflows::{Cancellation, IdempotencyKey, StartBody};
+use workflow_api::workflows::{Cancellation, IdempotencyKey, StartBody, Started};
 
 use super::app::App;
 use super::{
-    approvals, bulk, callbacks, changes, definitions, deletion, events, export, services, statistics, webhooks,
+    approvals, bulk, callbacks, changes, checks, definitions, deletion, events, export, services, statistics, webhooks,
     workflows,
 };
 
 const OPENAPI: &str = include_str!("../../../docs/workflow-openapi.json");
+const SCHEMA: &str = include_str!("../../../docs/workflow.schema.json");
+const TAKES_YAML: &str = "The body may also be YAML.";
 
 type Table = Routes<Arc<App>>;
 
@@ -57,9 +59,17 @@ fn workflow_routes() -> Table {
         with_key(post("/workflows", Operate, workflows::start))
             .doc("startWorkflow", "Start a workflow")
             .request::<StartBody>()
-            .returns(201, "Started")
-            .returns(200, "It was started before under this key")
+            .description(TAKES_YAML)
+            .response::<Started>(201, "Started")
+            .returns(200, "It was started before under this key, or this is a dry run")
             .errors(&[404, 422]),
+        post("/workflows/validate", View, checks::validate)
+            .doc("validateWorkflow", "Find all mistakes in a document and its input")
+            .description(TAKES_YAML)
+            .request::<StartBody>(),
+        route::document("/workflows/schema.json", SCHEMA)
+            .doc("getWorkflowSchema", "Get the JSON Schema of documents, for editors")
+            .returns(200, "JSON Schema, draft 7"),
         of_workflow(get("/workflows/{id}", View, workflows::details))
             .doc("getWorkflow", "Get a workflow with its document, input and log"),
         of_workflow(delete("/workflows/{id}", Admin, deletion::delete))
@@ -108,7 +118,8 @@ fn definition_routes() -> Table {
             .doc("addDefinition", "Add a version of a workflow")
             .request::<Document>()
             .returns(201, "Added")
-            .returns(200, "It existed already")
+            .description(TAKES_YAML)
+            .returns(200, "It existed already, it has replaced a draft, or this is a dry run")
             .errors(&[409]),
         get("/workflow-definitions/{id}", View, definitions::versions)
             .doc(
@@ -122,6 +133,11 @@ fn definition_routes() -> Table {
             .example("id", "two-legs")
             .example("version", "1")
             .errors(&[404]),
+        delete("/workflow-definitions/{id}/{version}", Admin, definitions::remove)
+            .doc("removeDefinition", "Delete a version; its workflows go on")
+            .example("id", "two-legs")
+            .example("version", "1")
+            .errors(&[404, 409]),
     ];
     Routes::new().group("definitions", routes)
 }

@@ -13,6 +13,7 @@ use http::{HeaderMap, StatusCode};
 use service::auth::Principal;
 use service::http::{ApiError, Json, Path, Query, Warnings};
 use uuid::Uuid;
+use workflow_api::checks::{DryRunQuery, StartOutcome};
 use workflow_api::document::field_names;
 use workflow_api::workflows::{
     Details, LIMIT_DEFAULT, LIMIT_MAX, ListQuery, NamedStart, Progress, Started, StatusResponse, StepProgress,
@@ -21,13 +22,15 @@ use workflow_api::workflows::{
 use workflow_api::{StatusFilter, StepId, StepStatus, WorkflowId, WorkflowStatus};
 
 use super::app::{App, AppState, JsonResult, Owner, actor, no_workflow, reject_ignored_limits};
+use super::document_body::DocumentBody;
 use super::paging::{QUOTED_MAX, page_size};
 use crate::engine::{self, Engine};
 use crate::model::keys::optional_key;
-use crate::model::start_request::StartRequest;
+use crate::model::start_request::{StartRequest, Target};
 use crate::model::steps::Steps;
 use crate::store;
 use crate::store::workflows::WorkflowRow;
+use workflow_document::Located;
 use workflow_document::definition::{Definition, Kind};
 
 /// Starts a workflow. The body is not deserialized into its type, because its hash identifies a repeated request.
@@ -36,13 +39,35 @@ pub(super) async fn start(
     principal: Principal,
     warnings: Warnings,
     headers: HeaderMap,
-    Json(body): Json<expr::Json>,
-) -> Result<(StatusCode, Json<Started>), ApiError> {
-    app.need_room()?;
+    Query(query): Query<DryRunQuery>,
+    body: DocumentBody,
+) -> Result<(StatusCode, Json<StartOutcome>), ApiError> {
+    let Located { json, positions } = body.object()?;
     reject_ignored_limits(&warnings, &["dry_run"])?;
-    let request = StartRequest::new(body, idempotency_key(&headers)?, Chain::from_headers(&headers)?)?;
+    let (key, cause) = (idempotency_key(&headers)?, Chain::from_headers(&headers)?);
+    let request = StartRequest::read(json, Some(&positions), key, cause)?;
+    if let Target::Named { .. } = request.target {
+        positions
+            .warnings()
+            .iter()
+            .for_each(|remark| warnings.add(&remark.message));
+    }
+    if request.is_dry_run || query.dry_run == Some(true) {
+        warn_of_unknown_fields(&request, &warnings);
+        let (owner, now) = (TenantId::new(&principal.tenant), app.clock.timestamp());
+        let run = app.read(move |engine, tx| engine::dry_run::start(engine, tx, &owner, &request, now));
+        return Ok((StatusCode::OK, Json(StartOutcome::DryRun(run.await?))));
+    }
+    app.need_room()?;
     let (started, is_new) = start_one(&app, &principal, request, &warnings).await?;
-    Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(started)))
+    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
+    Ok((status, Json(StartOutcome::Started(started))))
+}
+
+fn warn_of_unknown_fields(request: &StartRequest, warnings: &Warnings) {
+    for name in request.unknown_fields() {
+        warnings.unknown("", name, field_names::<NamedStart>());
+    }
 }
 
 /// The request's key, or a new one: a transaction that is retried after a lost commit reply must find the workflow that it created.
@@ -59,9 +84,7 @@ pub(super) async fn start_one(
     mut request: StartRequest,
     warnings: &Warnings,
 ) -> Result<(Started, bool), ApiError> {
-    for name in request.unknown_fields() {
-        warnings.unknown("", name, field_names::<NamedStart>());
-    }
+    warn_of_unknown_fields(&request, warnings);
     let owner = TenantId::new(&principal.tenant);
     request.actor = actor(principal);
     app.write(move |engine, tx, now| engine::start::requested(engine, tx, &owner, &request, now))

@@ -2,6 +2,7 @@
 //!
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
+//! - `dry_run`: how a workflow would begin
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
 //! - `cache`: large states between their transitions
 
@@ -10,6 +11,7 @@ mod cache;
 pub(crate) mod chains;
 mod context;
 pub(crate) mod definitions;
+pub(crate) mod dry_run;
 pub(crate) mod events;
 mod notify;
 pub(crate) mod start;

@@ -72,6 +72,7 @@ pub(crate) fn insert(
     tx: &mut dyn Transaction,
     owner: &TenantId,
     definition: &Definition,
+    status: DefinitionStatus,
     document_hash: &str,
     now: Timestamp,
 ) -> Result<bool, DbError> {
@@ -89,7 +90,7 @@ pub(crate) fn insert(
         owner,
         id: &definition.id,
         version: &definition.version,
-        status: definition.status,
+        status,
         document_hash,
         trigger_event: definition.trigger.as_ref().map(|trigger| trigger.event.as_str()),
         created_at: now,
@@ -110,6 +111,32 @@ pub(crate) fn find(
          ORDER BY created_at DESC, version DESC LIMIT 1"
     );
     tx.query_opt(sql, params![owner, id, version, DefinitionStatus::Active])
+}
+
+/// The version that has this document.
+pub(crate) fn with_document(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    hash: &str,
+) -> Result<Option<VersionRow>, DbError> {
+    let sql = select!(
+        VersionRow,
+        "FROM workflow_definitions WHERE owner = $1 AND document_hash = $2 LIMIT 1"
+    );
+    tx.query_opt(sql, params![owner, hash])
+}
+
+/// Deletes a version, unless it has changed since it was read. Its document counts as used now, because a queued start may need it.
+pub(crate) fn delete(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    row: &VersionRow,
+    now: Timestamp,
+) -> Result<bool, DbError> {
+    let touch = "UPDATE workflow_documents SET used_at = $2 WHERE hash = $1";
+    tx.execute(touch, params![row.document_hash, now])?;
+    let sql = "DELETE FROM workflow_definitions WHERE owner = $1 AND id = $2 AND version = $3 AND status = $4 AND document_hash = $5";
+    Ok(tx.execute(sql, params![owner, row.id, row.version, row.status, row.document_hash])? > 0)
 }
 
 /// False if there is no such version.

@@ -6,6 +6,7 @@
 
 mod approvals;
 mod chains;
+mod checks;
 mod customers;
 mod deletion;
 mod documents;

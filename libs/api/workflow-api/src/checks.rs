@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{DefinitionId, ServiceName, StepId};
+use crate::workflows::Started;
 
 /// What a check has found. Both lists are in the order of the text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -34,6 +35,15 @@ impl Report {
 pub struct DryRunQuery {
     /// Only check the request: nothing is stored, and no service is called.
     pub dry_run: Option<bool>,
+}
+
+/// The response to a request to start a workflow.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(inline)]
+pub enum StartOutcome {
+    Started(Started),
+    DryRun(DryRun),
 }
 
 /// How a workflow would begin.

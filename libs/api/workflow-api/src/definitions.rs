@@ -13,6 +13,10 @@ use crate::status::DefinitionStatus;
 pub struct AddedDefinition {
     pub id: DefinitionId,
     pub version: String,
+    pub status: DefinitionStatus,
+    /// Whether it was only checked, and not stored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
     /// Probable mistakes in the document.
     pub warnings: Vec<String>,
 }

@@ -39,6 +39,7 @@ pub struct NamedStart {
     #[schemars(length(max = NAME_MAX), pattern(NAME_PATTERN), example = &"two-legs")]
     pub workflow_definition_id: DefinitionId,
     /// By default the newest active one.
+    #[schemars(with = "Option<crate::document::TextOrNumber>")]
     pub version: Option<String>,
     #[serde(default)]
     pub input: Json,
@@ -50,6 +51,9 @@ pub struct NamedStart {
     #[serde(default, skip_serializing_if = "Json::is_null")]
     #[schemars(with = "Option<SearchKey>")]
     pub data_subject: Json,
+    /// Only check the request, and say how the workflow would begin.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dry_run: Option<bool>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -16,11 +16,12 @@ use crate::wording::finding;
 pub struct Definition {
     pub id: DefinitionId,
     pub version: String,
-    /// The status with which it is stored.
-    pub status: DefinitionStatus,
+    /// The status with which it is to be stored, if it names one.
+    pub status: Option<DefinitionStatus>,
     /// The workflow fails after running for this long.
     pub timeout: Duration,
     pub inputs: Inputs,
+    pub references: Vec<Reference>,
     pub steps: Vec<Step>,
     /// The indexes of all steps, each after those that it depends on.
     pub sorted: Vec<usize>,
@@ -51,6 +52,21 @@ pub struct Reference {
     pub referent: Referent,
     pub field: String,
     pub step: Option<String>,
+}
+
+impl Reference {
+    /// A warning about what the field names.
+    #[must_use]
+    pub fn finding(&self, issue: &str) -> Finding {
+        let step = self.step.as_ref().map(|step| format!(" (step {step:?})"));
+        Finding {
+            step: self.step.clone(),
+            ..finding(
+                &self.field,
+                format!("{}: {issue}{}", self.field, step.unwrap_or_default()),
+            )
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -194,19 +210,5 @@ impl Definition {
     /// The index of the step with this id.
     pub fn step(&self, id: &str) -> Option<usize> {
         self.steps.iter().position(|step| step.id.as_str() == id)
-    }
-
-    /// The services that it calls.
-    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
-        self.steps
-            .iter()
-            .flat_map(|step| match &step.kind {
-                Kind::Call(work) => {
-                    let undo = work.compensate.as_ref().map(|undo| &undo.call.service);
-                    [Some(&work.call.service), undo]
-                }
-                _ => [None, None],
-            })
-            .flatten()
     }
 }

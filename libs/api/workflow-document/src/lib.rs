@@ -5,6 +5,7 @@
 //! - `definition`: checked documents; `parse`: reads them; `graph`: the order of their steps
 //! - `inputs`: declared inputs, and the check of a start
 //! - [`Level`]: what a stored document means
+//! - `schema`: the JSON Schema for editors
 //! - `size`: the limits of JSON
 
 #![allow(missing_docs, reason = "fields have the names that docs/workflows.md explains")]
@@ -16,9 +17,12 @@ mod level;
 mod parse;
 mod read;
 mod review;
+#[cfg(test)]
+mod schema;
 pub mod size;
 mod wording;
 
 pub use level::Level;
+pub use parse::meant_field;
 pub use read::{Located, Positions, decode, read, read_yaml};
 pub use review::{Review, check, check_with_input};

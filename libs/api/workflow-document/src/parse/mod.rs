@@ -32,19 +32,12 @@ use workflow_api::document::{DESCRIPTION_MAX, VERSION_MAX};
 
 use self::fields::{Context, Fields};
 use self::findings::{Findings, Result, all};
+pub use self::names::meant_field;
 use self::outline::{Outline, step_fields};
 use crate::definition::{Definition, Reference, Source};
 use crate::inputs::Inputs;
 use crate::level::Level;
 use crate::size::{DOCUMENT_MAX, check_size};
-
-/// The statuses of a definition, the default first.
-const STATUSES: [DefinitionStatus; 4] = [
-    DefinitionStatus::Active,
-    DefinitionStatus::Draft,
-    DefinitionStatus::Deprecated,
-    DefinitionStatus::Archived,
-];
 
 /// What is known about a document, with or without errors.
 pub(crate) struct Parsed {
@@ -68,6 +61,7 @@ pub(crate) fn parse(document: &Json, source: Source, level: Level) -> Parsed {
     Parsed {
         definition: definition.filter(|_| errors.count() == 0).map(|definition| Definition {
             inputs: inputs.clone(),
+            references: references.clone(),
             ..definition
         }),
         inputs,
@@ -123,6 +117,7 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
         status: status?,
         timeout: outline.timeout,
         inputs: Inputs::default(),
+        references: Vec::new(),
         steps: steps?,
         sorted: outline.graph.sorted,
         trigger: trigger?,
@@ -162,13 +157,18 @@ fn version(fields: &Fields<'_>) -> Result<String> {
 }
 
 /// The status stands in the document, or beside `workflow`.
-fn status(outer: &Fields<'_>, fields: &Fields<'_>) -> Result<DefinitionStatus> {
-    let read = |fields: &Fields<'_>| fields.choice("status", &STATUSES, DefinitionStatus::name);
+fn status(outer: &Fields<'_>, fields: &Fields<'_>) -> Result<Option<DefinitionStatus>> {
+    let read = |fields: &Fields<'_>| {
+        fields
+            .choice("status", DefinitionStatus::ALL, DefinitionStatus::name)
+            .map(Some)
+    };
     match (outer.get("status"), fields.get("status")) {
         (Some(beside), Some(inside)) if beside != inside => {
             Err(outer.invalid("status", "differs from the status inside \"workflow\""))
         }
         (Some(_), _) => read(outer),
-        (None, _) => read(fields),
+        (None, Some(_)) => read(fields),
+        (None, None) => Ok(None),
     }
 }

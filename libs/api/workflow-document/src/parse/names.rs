@@ -76,6 +76,9 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("preview", "dry_run"),
     ("simulate", "dry_run"),
     ("optional", "required"),
+    ("definition", "workflow_definition_id"),
+    ("definition_id", "workflow_definition_id"),
+    ("workflow_id", "workflow_definition_id"),
 ];
 
 /// The same for keywords.
@@ -103,9 +106,15 @@ fn meant<'a>(name: &str, known: &[&'a str], synonyms: &[(&str, &'a str)]) -> Opt
     synonym.map(|(_, own)| *own).or_else(|| nearest(name, known))
 }
 
+/// The one of the `known` fields that an unknown name stands for, as a misspelling or as another product's word.
+#[must_use]
+pub fn meant_field<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+    meant(name, known, SYNONYMS)
+}
+
 /// The end of a message about an unknown keyword.
 pub(super) fn keyword_hint(word: &str, known: &[&str]) -> String {
-    if known.contains(&"service_call") && meant(word, &["for_each"], SYNONYMS).is_some() {
+    if known.contains(&"service_call") && meant_field(word, &["for_each"]).is_some() {
         return "; a loop is a step with the field for_each".to_owned();
     }
     meant(word, known, KEYWORD_SYNONYMS).map_or_else(String::new, |meant| suggestion(meant, known))
@@ -169,7 +178,7 @@ pub(super) fn misspells(fields: &Fields<'_>, field: &str) -> bool {
     let mut unknown = fields
         .names()
         .filter(|name| !known.contains(name) && fields.is_written(name));
-    fields.source() != Source::Stored && unknown.any(|name| meant(name, &known, SYNONYMS) == Some(field))
+    fields.source() != Source::Stored && unknown.any(|name| meant_field(name, &known) == Some(field))
 }
 
 /// Checks that a step has only the fields of its type, and returns the type. `None` if an error leaves it in doubt.
@@ -231,7 +240,7 @@ fn check_unknown(fields: &Fields<'_>, name: &str, known: &[&str], guards: &[&str
         );
     }
     let known: Vec<&str> = known.iter().copied().filter(|known| fields.level_has(known)).collect();
-    let Some(meant) = meant(name, &known, SYNONYMS) else {
+    let Some(meant) = meant_field(name, &known) else {
         return fields.warn(name, "is unknown and ignored");
     };
     // Beside the real field, a similar name is a note. But dependencies and conditions add up, so one would be lost.

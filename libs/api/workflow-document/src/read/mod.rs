@@ -67,7 +67,7 @@ fn begins_like_json(text: &str) -> bool {
     };
     // `{id: x}` is YAML.
     let inside = inside.trim_start();
-    let after_name = inside.trim_start_matches(is_in_name);
+    let after_name = inside.trim_start_matches(|letter| is_in_name(letter) || matches!(letter, '$' | '-'));
     after_name.len() == inside.len() || !after_name.starts_with(": ")
 }
 
