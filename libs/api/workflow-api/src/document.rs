@@ -63,11 +63,13 @@ pub struct Document {
     pub timeout: Option<TimeSpan>,
     /// The inputs by name. Expressions can then read only these, and each start is checked against them.
     pub inputs: Option<BTreeMap<String, Input>>,
+    /// The event that starts a stored definition, and becomes its input.
     pub trigger: Option<Trigger>,
     /// What a run is about, such as `${input.order}`. Runs can be listed by it.
     pub business_key: Option<TextOrNumber>,
     /// The person whose data a run holds, such as `${input.customer}`. That data can be exported and erased.
     pub data_subject: Option<TextOrNumber>,
+    /// Steps without dependencies start at once, in parallel.
     #[schemars(length(min = 1, max = STEPS_MAX))]
     pub steps: Vec<Step>,
     /// Only in a request that starts the document.
@@ -104,6 +106,7 @@ pub enum TextOrNumber {
 /// The event that starts a stored definition, and becomes its input.
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct Trigger {
+    /// The exact name of the event.
     pub event: String,
     /// An expression. If it is false, nothing starts.
     pub condition: Option<String>,
@@ -126,19 +129,24 @@ pub struct Step {
 
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct CommonFields {
+    /// Letters, digits and `_`. Expressions read the step as `steps.ID`.
     #[schemars(length(max = STEP_ID_MAX), pattern("^[A-Za-z0-9_]+$"))]
     pub id: StepId,
+    /// What the step does; by default `service_call`.
     pub r#type: Option<StepType>,
     /// The step starts when all of these have ended and at least one has completed.
     pub depends_on: Option<Vec<StepId>>,
+    /// With `any`, the step starts as soon as one of its dependencies has completed.
     pub join: Option<Join>,
     /// An expression. If it is false, the step is skipped.
     pub condition: Option<String>,
+    /// With `continue`, the workflow goes on as if the step had completed.
     pub on_failure: Option<OnFailure>,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct CallFields {
+    /// The name of a registered service.
     #[schemars(length(max = NAME_MAX), pattern(NAME_PATTERN), example = &"gateway")]
     pub service: Option<ServiceName>,
     /// A method, by default `POST`, and a path below the service's URL.
@@ -148,6 +156,7 @@ pub struct CallFields {
     #[serde(default)]
     pub parameters: Json,
     pub timeout: Option<TimeSpan>,
+    /// How a failed call is repeated.
     pub retry: Option<Retry>,
     /// Whether the service may respond with 202 and report the result later.
     pub callback: Option<bool>,
@@ -158,6 +167,7 @@ pub struct CallFields {
     /// How long to poll.
     pub within: Option<TimeSpan>,
     pub expect: Option<String>,
+    /// The call that undoes the step if the workflow fails or is cancelled.
     pub compensate: Option<Compensate>,
 }
 
@@ -183,6 +193,7 @@ pub struct EventFields {
 pub struct HumanTaskFields {
     /// What the person is asked, such as `Fly ${input.weight} kg?`. It is filled in when the step starts.
     pub question: Option<String>,
+    /// Who may decide a `human_task`; by default `operator`.
     pub role: Option<Role>,
     /// The choices of a `human_task`. Any but the first fails the step.
     #[schemars(length(min = 1, max = OPTIONS_MAX), inner(length(min = 1, max = OPTION_MAX)))]
@@ -195,8 +206,10 @@ pub struct HumanTaskFields {
 
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct Retry {
+    /// The most attempts, including the first.
     #[schemars(range(min = 1, max = ATTEMPTS_MAX), extend("default" = ATTEMPTS_DEFAULT))]
     pub max_attempts: Option<u32>,
+    /// The pause between attempts: `exponential` (1 to 30 s) or `fixed` (1 s).
     pub backoff: Option<Backoff>,
 }
 
@@ -206,7 +219,9 @@ pub struct Compensate {
     /// By default the step's own.
     #[schemars(length(max = NAME_MAX), pattern(NAME_PATTERN))]
     pub service: Option<ServiceName>,
+    /// A method, by default `POST`, and a path. Its expressions have the step's own `result`.
     pub action: String,
+    /// The body; for `GET` the query.
     #[serde(default)]
     pub parameters: Json,
     /// An expression. If it is false, there is nothing to undo.

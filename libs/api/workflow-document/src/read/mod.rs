@@ -3,6 +3,8 @@
 mod json;
 mod positions;
 mod scalar;
+#[cfg(test)]
+mod tests;
 mod yaml;
 
 use api_common::Finding;

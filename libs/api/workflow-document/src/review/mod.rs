@@ -1,5 +1,8 @@
 //! All errors and warnings of a document, with their positions.
 
+#[cfg(test)]
+mod tests;
+
 use api_common::Finding;
 use error::Result;
 use expr::Json;

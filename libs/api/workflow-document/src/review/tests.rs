@@ -1,0 +1,200 @@
+use std::collections::BTreeSet;
+
+use serde_json::json;
+use workflow_api::document::{CommonFields, Compensate, Document, Retry, StepType, field_names};
+
+use super::*;
+
+/// The beginning of the text at each finding, up to the end of its word.
+fn words<'a>(text: &'a str, findings: &[Finding]) -> Vec<&'a str> {
+    let word = |finding: &Finding| {
+        let line = text.lines().nth(finding.line.unwrap() as usize - 1).unwrap();
+        let (start, _) = line.char_indices().nth(finding.column.unwrap() as usize - 1).unwrap();
+        let rest = line[start..].trim_start_matches('"');
+        rest.split(|letter| !crate::read::is_in_name(letter)).next().unwrap()
+    };
+    findings.iter().map(word).collect()
+}
+
+const MISTAKES: &str = r#"# Größe
+id: parcels
+inputs:
+  weight: number
+  from: {properties: {lat: number}}
+  count: {type: integer, default: many}
+steps:
+  - id: order
+    timout: 5s
+    servce: gateway
+    action: POST größe/${input.wieght}/${inptu.n}
+    parameters:
+      a.b: [1, "${input.from.latt + input.weight|flaot}"]
+      note: >
+        first line
+        ${steps.ordr.result}
+    retry: {max_attempts: 0, backoff: fxed}
+  - id: ask
+    type: approval
+    options: [ship]
+    condition: input.weight > 5 and input.cuont
+  - id: bill
+    depends_on: [ask, oder]
+    service: shop
+    action: charge/${steps.order.result.id}
+    on_failure: ignore
+  - id: pause
+    for: 5m
+"#;
+
+#[test]
+fn all_mistakes_are_found_once_and_where_they_stand() {
+    let errors = [
+        "default", "servce", "wieght", "inptu", "latt", "flaot", "ordr", "0", "fxed", "approval", "cuont", "oder",
+        "ignore", "5m",
+    ];
+    let report = check(MISTAKES);
+    assert_eq!(words(MISTAKES, &report.errors), errors, "{report:#?}");
+    assert_eq!(words(MISTAKES, &report.warnings), ["timout"]);
+    let messages: String = report.errors.iter().map(|error| error.message.as_str()).collect();
+    for meant in [
+        "weight",
+        "input",
+        "lat",
+        "float",
+        "order",
+        "fixed",
+        "human_task",
+        "count",
+        "continue",
+    ] {
+        assert!(messages.contains(&format!("did you mean {meant:?}?")), "{meant}");
+    }
+    assert_eq!(check(&MISTAKES.replace('\n', "\r\n")), report);
+
+    let document = read(MISTAKES).unwrap().json;
+    let wrapped = Json::object([("workflow", document)]);
+    for text in [format!("{wrapped}"), format!("{wrapped:#}")] {
+        let (mut found, mut errors) = (words(&text, &check(&text).errors), errors);
+        found.sort_unstable();
+        errors.sort_unstable();
+        assert_eq!(found, errors);
+    }
+}
+
+#[test]
+fn one_mistake_causes_no_others() {
+    let call = "service: s, action: a";
+    let reader = format!("{{id: z, {call}, condition: steps.a.result, depends_on: [b]}}");
+    for (b, why) in [
+        (format!("{{id: b, {call}, depend_on: [a]}}"), "\"depends_on\""),
+        (format!("{{id: b, {call}, depends_on: a}}"), "a list"),
+        (
+            format!("{{id: b, {call}, depends_on: [a, z]}}"),
+            "\"b\" waits for itself through \"z\"",
+        ),
+        ("{id: b, typ: wait, for: 1s, depends_on: [a]}".to_owned(), "\"type\""),
+        (
+            "{id: b, depends_on: [a], service: s, action: a, parameters: '${input.n'}".to_owned(),
+            "without its }",
+        ),
+        (
+            format!("{{id: b, {call}, depends_on: [a], condition: input.a && input.b}}"),
+            "write and",
+        ),
+        (format!("{{id: b, {call}, depends_on: [a]}}, 7"), "an object"),
+        (format!("{{id: b, {call}, depends_on: [a]}}, {{}}"), "missing"),
+    ] {
+        let report = check(&format!("{{id: x, steps: [{{id: a, {call}}}, {b}, {reader}]}}"));
+        assert_eq!((report.errors.len(), report.warnings.len()), (1, 0), "{b}: {report:#?}");
+        assert!(report.errors[0].message.contains(why), "{report:?}");
+    }
+}
+
+#[test]
+fn errors_are_limited() {
+    let parameters: Vec<String> = (0..5_000).map(|number| format!("${{nothing{number}}}")).collect();
+    let document =
+        json!({ "id": "x", "steps": [{ "id": "a", "service": "s", "action": "a", "parameters": parameters }] });
+    let errors = check(&document.to_string()).errors;
+    assert_eq!(errors.len(), 101);
+    assert!(errors[100].message.contains("further errors"));
+}
+
+#[test]
+fn a_start_is_checked_and_gets_its_defaults() {
+    let definition = |inputs: &str| {
+        let text = format!("{{id: x, {inputs} steps: [{{id: a, type: human_task, condition: input.weight}}]}}");
+        Definition::new(&read(&text).unwrap().json).unwrap()
+    };
+    let declared = definition(
+        "inputs: {weight: number, limit: {default: 1.50}, note: {type: string, required: false},
+            parcels: {default: [], items: {properties: {id: integer, express: {type: boolean, default: false}}}}},",
+    );
+    let prepared = declared
+        .prepare_input(json!({ "weight": 1, "limit": null, "parcels": [{ "id": 1, "more": 1 }], "x": 1 }).into());
+    let prepared = prepared.unwrap();
+    let filled = r#"{"limit":1.50,"parcels":[{"express":false,"id":1,"more":1}],"weight":1,"x":1}"#;
+    assert_eq!(prepared.input.to_string(), filled);
+    assert_eq!(prepared.warnings, ["input.x is not declared in inputs"]);
+    for (input, message) in [
+        (json!(null), "input.weight: missing; expected a number"),
+        (json!([]), "input: []; expected an object"),
+        (
+            json!({ "wieght": 1 }),
+            "input.wieght: is not declared; did you mean \"weight\"?",
+        ),
+        (
+            json!({ "weight": "1", "parcels": [{ "id": 1.5 }] }),
+            "input.parcels[0].id: 1.5; expected an integer. input.weight: \"1\"; expected a number, without quotes",
+        ),
+        (
+            json!({ "weight": 1, "parcels": vec![json!({ "id": 1 }); 20_000] }),
+            "input: it has more than 262144 bytes",
+        ),
+    ] {
+        assert_eq!(declared.prepare_input(input.into()).unwrap_err().message(), message);
+    }
+    let warnings = |input: serde_json::Value| definition("").prepare_input(input.into()).unwrap().warnings;
+    let misspelt = "input.wieght is given, but the document reads \"input.weight\", which is missing";
+    assert_eq!(warnings(json!({ "wieght": 1 })), [misspelt]);
+    assert_eq!(warnings(json!({ "other": 1 })), [""; 0]);
+}
+
+#[test]
+fn a_document_of_the_first_level_has_no_later_field() {
+    let first = Level::First;
+    let later = |part: &str, names: &[&'static str]| {
+        let known = first.names_in(part).unwrap();
+        let later = names.iter().filter(|name| !known.contains(name));
+        later
+            .map(|name| (*name, Json::from("${no such value")))
+            .collect::<Vec<_>>()
+    };
+    let mut count = 0;
+    let mut object = |own: serde_json::Value, later: Vec<(&str, Json)>| {
+        count += later.len();
+        let mut object = Json::from(own);
+        let fields = object.as_object_mut().unwrap();
+        fields.extend(later.into_iter().map(|(name, value)| (name.to_owned(), value)));
+        object.to_value()
+    };
+    let of_types = StepType::ALL.iter().flat_map(|step_type| step_type.fields());
+    let of_step: BTreeSet<_> = field_names::<CommonFields>().iter().chain(of_types).copied().collect();
+    let retry = object(json!({}), later("retry", field_names::<Retry>()));
+    let undo = object(
+        json!({ "action": "b" }),
+        later("compensate", field_names::<Compensate>()),
+    );
+    let step = json!({ "id": "a", "service": "s", "action": "a", "retry": retry, "compensate": undo });
+    let step = object(step, later("steps[0]", &Vec::from_iter(of_step)));
+    let document = object(
+        json!({ "id": "x", "steps": [step] }),
+        later("document", field_names::<Document>()),
+    );
+    let warnings = Definition::stored(&document.into(), first).unwrap().warnings;
+    assert_eq!(warnings.len(), count, "{warnings:#?}");
+    assert!(
+        warnings.iter().all(|text| text.contains("is unknown and ignored")),
+        "{warnings:#?}"
+    );
+}
