@@ -192,6 +192,37 @@ def test_many(s: Scenario) -> None:
         s.call(method, f"/workflows/nothing{action}")
 
 
+def test_approvals(s: Scenario) -> None:
+    keys = {"business_key": "${input.order}", "data_subject": "${input.customer}"}
+    s.post(DEFINITIONS, {"id": "heavy", "steps": [TASK | {"question": "Fly ${input.weight} kg?"}]} | keys)
+    named: Row = {"workflow_definition_id": "heavy", "input": {"order": 1042, "customer": "c-7", "weight": 7}}
+    first = s.post("/workflows", named)["workflow_id"]
+    s.get("/workflows/approvals")
+    s.queries("/workflows/approvals", "limit=0", "limit=101", "after=x")
+    s.queries("/workflows", "business_key=1042", "business_key=7", "business_key=", "step=ask")
+    s.variants("POST", "/workflows", named, ("business_key", []), ("data_subject", ""))
+
+    s.note("deletion")
+    s.call("DELETE", f"/workflows/{first}")
+    s.post(f"/workflows/{first}/steps/ask/decide", {"decision": "approve"})
+    s.settle()
+    for _ in range(2):
+        s.call("DELETE", f"/workflows/{first}")
+
+    s.note("export and erasure")
+    person: Row = {"data_subject": "c-7"}
+    second = s.post("/workflows", named | {"business_key": "A-2"})["workflow_id"]
+    s.post("/events", {"event": "moved", "id": "e1", "data": {"street": "Via Roma"}} | person)
+    s.post("/workflows/export", person)
+    s.post("/workflows/erase", person | {"dry_run": True})
+    s.post(f"/workflows/{second}/cancel")
+    s.settle()
+    s.post("/workflows/erase", person)
+    s.stored("workflows", "workflow_log", "events", "approvals")
+    s.variants("POST", "/workflows/export", person, ("data_subject", ""), ("after", "x"))
+    s.variants("POST", "/workflows/erase", person, ("data_subject", None), ("dryrun", True))
+
+
 def test_operations(s: Scenario) -> None:
     await_checks(s)
     s.get("//health")

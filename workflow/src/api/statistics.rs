@@ -1,5 +1,7 @@
 //! Statistics across workflows: slow runs, and performance by definition.
 
+use std::collections::VecDeque;
+
 use api_common::TenantId;
 use clock::Timestamp;
 use db::Transaction;
@@ -17,6 +19,8 @@ use crate::store::statistics::{durations_ms, open_definitions, open_runs, outcom
 /// costs a query.
 const EXAMINED_MAX: usize = 1_000;
 const SLOW_DEFINITIONS_MAX: usize = 100;
+/// Definitions that one query reads. A page is often full long before [`EXAMINED_MAX`].
+const CHUNK: usize = 125;
 /// Most definitions in the performance report.
 const REPORTED_MAX: usize = 10_000;
 
@@ -46,8 +50,15 @@ fn slow_page(
     now_ms: i64,
 ) -> Result<(Vec<SlowWorkflow>, Option<Cursor>)> {
     let (mut items, mut queries) = (Vec::new(), 0);
-    let definitions = open_definitions(tx, owner, &after.name, EXAMINED_MAX + 1)?;
-    for (number, mut open) in definitions.into_iter().enumerate() {
+    let mut definitions = VecDeque::from(open_definitions(tx, owner, &after.name, CHUNK + 1)?);
+    for number in 0..=EXAMINED_MAX {
+        if number > 0
+            && number.is_multiple_of(CHUNK)
+            && let Some(first) = definitions.pop_front()
+        {
+            definitions = open_definitions(tx, owner, &first.name, CHUNK + 1)?.into();
+        }
+        let Some(mut open) = definitions.pop_front() else { break };
         let start = if *open.name == after.name {
             after.clone()
         } else {

@@ -10,7 +10,7 @@ use workflow_api::statistics::{DefinitionPerformance, Performance};
 /// The performance report covers this period before now.
 pub(crate) const WINDOW: Duration = Duration::from_hours(24);
 /// Most durations that the performance report reads.
-const SAMPLES_MAX: usize = 50_000;
+const SAMPLES_MAX: usize = 20_000;
 
 /// How many workflows of a definition have ended.
 #[derive(Debug, Deserialize)]

@@ -2,6 +2,7 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
+use service::testing::eventually;
 use workflow_api::WorkflowStatus::Failed;
 use workflow_api::approvals::ApprovalList;
 
@@ -78,4 +79,25 @@ async fn large_inputs_shorten_questions_and_pages() {
     }
     let question = "é".repeat(1_999) + "…";
     assert_eq!(questions(&workflows, 100).await, (vec![question; 10], 2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_notification_has_the_question_and_the_person_but_no_input() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    workflows
+        .call(Method::PUT, "/services/distributor", json!({ "url": shop.url() }))
+        .await;
+    let document = json!({ "id": "heavy", "business_key": "A-1", "data_subject": "c-7", "input": { "street": "Via Roma" },
+        "steps": [{ "id": "ask", "type": "human_task", "role": "admin", "question": "Fly?" }] });
+    let id = workflows.start_workflow(document).await.workflow_id;
+    let sent = eventually("the distributor is notified", async || {
+        let mut requests = shop.requests("distribution/submit").into_iter();
+        requests.find(|request| request.body["data_type"] == "workflow_approval")
+    })
+    .await;
+    let payload = json!({ "id": id, "workflow": "heavy", "status": "running", "step": "ask", "reason": null,
+        "business_key": "A-1", "question": "Fly?", "options": ["approve", "reject"], "role": "admin" });
+    assert_eq!(sent.body["payload"], payload);
+    assert_eq!(sent.body["metadata"]["data_subject"], "c-7");
 }

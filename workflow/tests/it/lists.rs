@@ -38,6 +38,19 @@ async fn keys_come_from_the_request_or_the_document() {
     }
 }
 
+/// The ids of all pages of slow workflows.
+async fn slow(workflows: &Workflows, limit: usize) -> Vec<String> {
+    let (mut found, mut next) = (Vec::new(), Some(String::new()));
+    while let Some(after) = next {
+        let page: SlowWorkflows = workflows
+            .get(&format!("/workflows/slow?limit={limit}&after={after}"))
+            .await;
+        found.extend(page.items.iter().map(|item| item.workflow_id.to_string()));
+        next = page.next;
+    }
+    found
+}
+
 /// Inserts 240 workflows: every combination of four definitions, five keys and six statuses, twice. Every 7th is an item.
 const FILL: &str = "WITH RECURSIVE numbers (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n < 239)
     INSERT INTO workflows (id, owner, body_hash, definition_id, version, document_hash, status, needs_decision, is_waiting,
@@ -89,12 +102,7 @@ async fn every_combination_of_filters_finds_what_a_scan_finds() {
         assert_eq!(found, expected, "{query}");
     }
 
-    let (mut found, mut next) = (Vec::new(), Some(String::new()));
-    while let Some(after) = next {
-        let page: SlowWorkflows = workflows.get(&format!("/workflows/slow?limit=7&after={after}")).await;
-        found.extend(page.items.iter().map(|item| item.workflow_id.to_string()));
-        next = page.next;
-    }
+    let found = slow(&workflows, 7).await;
     let mut open: Vec<u32> = (0..240).filter(|n| n % 6 >= 2 && n % 7 != 0).collect();
     open.sort_by_key(|n| n / 6 % 4);
     assert_eq!(found, open.iter().map(|n| format!("w{}", 1000 + n)).collect::<Vec<_>>());
@@ -103,4 +111,23 @@ async fn every_combination_of_filters_finds_what_a_scan_finds() {
     let ended = (0..240).filter(|n| n % 6 < 2 && n % 7 != 0 && n / 6 % 4 == 3).count();
     let last = &report["definitions"][3];
     assert_eq!(json!([last["ended"], last["p95_sec"]]), json!([ended, 1.0]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_workflows_are_found_among_many_definitions() {
+    let workflows = Workflows::start(&Shop::start().await).await;
+    // Each of 1,300 definitions has a completed and an open workflow. Those of the first 150 and of every 25th are slow.
+    workflows.execute(
+        "WITH RECURSIVE numbers (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n < 2599)
+         INSERT INTO workflows (id, owner, body_hash, definition_id, version, document_hash, status, needs_decision, is_waiting,
+             started_at, progressed_at, ended_at, log_length, state)
+         SELECT 'w' || n, 'default', '', 'd' || (1000 + n / 2), '1', '', CASE n % 2 WHEN 0 THEN 'running' ELSE 'completed' END, 0, 0,
+             CASE WHEN n % 2 = 0 AND (n < 300 OR n % 50 = 0) THEN 1 ELSE 9000000000000 END, 0,
+             CASE n % 2 WHEN 1 THEN 9000000001000 END, 0, '' FROM numbers",
+    );
+    let expected = (0..2600).step_by(2).filter(|n| *n < 300 || n % 50 == 0);
+    assert_eq!(
+        slow(&workflows, 1000).await,
+        expected.map(|n| format!("w{n}")).collect::<Vec<_>>()
+    );
 }

@@ -46,7 +46,7 @@ pub struct DefinitionPerformance {
     pub definition: DefinitionId,
     pub ended: usize,
     pub per_minute: f64,
-    /// The share of the ended workflows that completed. The durations are theirs, or beyond 50,000 in all, those of the latest.
+    /// The share of the ended workflows that completed. The durations are theirs, or beyond 20,000 in all, those of the latest.
     pub success_rate: f64,
     pub median_sec: Option<f64>,
     pub p95_sec: Option<f64>,
