@@ -34,6 +34,8 @@ export const ownTenant = () => tenant;
 /** Whether the user may change the fleet and other people's orders. */
 export const mayOperate = () => roles.includes("operator") || roles.includes("admin");
 
+export const isAdmin = () => roles.includes("admin");
+
 /** The status, which is missing when nothing answered, and whose session it is. */
 async function call(method, key) {
   // Not `Authorization`, which a proxy in front may use for its own password.

@@ -4,8 +4,9 @@ import { el, setText } from "/dashboard/dom.js";
 import { t } from "/dashboard/i18n.js";
 import { notice } from "/dashboard/notice.js";
 import { causeOf } from "/dashboard/request.js";
+import { exclusive } from "/dashboard/view-parts.js";
 import { Field } from "/dashboard/webhooks-fields.js";
-import { action, exclusive, word, worded } from "/dashboard/webhooks-parts.js";
+import { action, word, worded } from "/dashboard/webhooks-parts.js";
 
 /** Why a change failed, and whether it may have taken effect. */
 export const failure = (error) => t(error.status < 500 ? "control.rejected" : "control.unknown", { why: causeOf(error) });
@@ -146,7 +147,7 @@ class Form {
     const others = warnings.filter((warning) => !this.fieldNamedBy(warning));
     this.status.append(...[`${done()} ${word("warned")}`, ...others].map((text) => el("span", { "data-tone": "pending" }, text)));
     setText(this.back, word("close"));
-    this.dialog.querySelector(".hook-field:has([data-tone])")?.scrollIntoView({ block: "nearest" });
+    this.dialog.querySelector(".view-field:has([data-tone])")?.scrollIntoView({ block: "nearest" });
   }
 }
 

@@ -2,8 +2,9 @@
 
 import { el, setText } from "/dashboard/dom.js";
 import { isWord } from "/dashboard/i18n.js";
-import { parseExactly, pretty } from "/dashboard/webhooks-api.js";
-import { verbatim, word, worded } from "/dashboard/webhooks-parts.js";
+import { parseExactly, pretty } from "/dashboard/view-api.js";
+import { verbatim } from "/dashboard/view-parts.js";
+import { word, worded } from "/dashboard/webhooks-parts.js";
 
 /**
  * @typedef {object} FieldSpec
@@ -104,7 +105,7 @@ export class Field {
   constructor(spec, body) {
     const { path, words = path } = spec;
     const value = path.split(".").reduce((parent, name) => parent?.[name], body) ?? null;
-    const id = `hook-field-${++made}`;
+    const id = `view-field-${++made}`;
     this.spec = spec;
     this.kind = KINDS[spec.kind ?? "text"];
     const text = value === null ? "" : this.kind.write(value);
@@ -116,7 +117,7 @@ export class Field {
     this.note = el("p", { id: `${id}-note`, class: "hook-note" });
     const hint = el("p", { id: `${id}-hint`, class: "muted" }, isWord(`webhooks.hint.${words}`) ? word(`hint.${words}`) : "");
     const label = worded("label", `field.${words}`, { for: id });
-    this.root = el("div", { class: "hook-field", "data-kind": spec.kind, "data-path": path }, label, this.control, this.note, hint);
+    this.root = el("div", { class: "view-field", "data-kind": spec.kind, "data-path": path }, label, this.control, this.note, hint);
   }
 
   get text() {

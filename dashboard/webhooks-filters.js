@@ -2,9 +2,10 @@
 
 import { el, Keyed, setText } from "/dashboard/dom.js";
 import { causeOf } from "/dashboard/request.js";
+import { exclusive, verbatim } from "/dashboard/view-parts.js";
 import { Field } from "/dashboard/webhooks-fields.js";
 import { readMessage } from "/dashboard/webhooks-message.js";
-import { action, exclusive, verbatim, word, worded } from "/dashboard/webhooks-parts.js";
+import { action, word, worded } from "/dashboard/webhooks-parts.js";
 
 const TYPING_PAUSE_MS = 300;
 

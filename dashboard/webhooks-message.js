@@ -6,9 +6,10 @@ import { duration } from "/dashboard/format.js";
 import { isWord } from "/dashboard/i18n.js";
 import { causeOf } from "/dashboard/request.js";
 import { mayOperate } from "/dashboard/session.js";
-import { get, newestOnly, pretty, send } from "/dashboard/webhooks-api.js";
+import { get, newestOnly, pretty, send } from "/dashboard/view-api.js";
+import { setLine, setState, verbatim } from "/dashboard/view-parts.js";
 import { failure, openDialog } from "/dashboard/webhooks-dialog.js";
-import { action, facts, setLine, setState, verbatim, word, worded } from "/dashboard/webhooks-parts.js";
+import { action, facts, word, worded } from "/dashboard/webhooks-parts.js";
 
 const TONES = { success: "delivered", failed: "failed", cancelled: "cancelled", processing: "in_flight" };
 
@@ -36,7 +37,7 @@ function makeAttempt(attempt) {
   const outcome = code ? `HTTP ${code}` : word(error ? "is.failed" : "is.success");
   const head = el(
     "p",
-    { class: "hook-title" },
+    { class: "view-title" },
     el("strong", {}, word("attempt", { number })),
     el("span", { class: "badge", "data-tone": attempt.status === "success" ? "delivered" : "failed" }, outcome),
     el("span", { class: "muted" }, `${timeOf(attempt.started_at)} · ${duration(attempt.response_time_ms / 1000)}`),
@@ -58,7 +59,7 @@ export class MessageDialog {
     this.body = el(
       "div",
       { class: "hook-message", hidden: true },
-      el("p", { class: "hook-title", role: "status" }, this.badge, this.waits),
+      el("p", { class: "view-title", role: "status" }, this.badge, this.waits),
       this.why,
       this.facts.root,
       worded("h4", "attempts"),

@@ -1,6 +1,7 @@
 // The form that adds, edits or shows a receiver. An edit sends only what was changed, so stored secrets need not be typed again.
 
-import { getWhole, mayChange, send } from "/dashboard/webhooks-api.js";
+import { send } from "/dashboard/view-api.js";
+import { getWhole, mayChange } from "/dashboard/webhooks-api.js";
 import { conflictAt, openForm } from "/dashboard/webhooks-dialog.js";
 import { word } from "/dashboard/webhooks-parts.js";
 import { pathOf, showSecret } from "/dashboard/webhooks-receiver-actions.js";

@@ -4,9 +4,11 @@ import { timeOf } from "/dashboard/api.js";
 import { el, setAttribute, setText } from "/dashboard/dom.js";
 import { count } from "/dashboard/format.js";
 import { mayOperate } from "/dashboard/session.js";
-import { get, isOwn, mayChange, send } from "/dashboard/webhooks-api.js";
+import { get, send } from "/dashboard/view-api.js";
+import { Rows, setLine, setState, verbatim } from "/dashboard/view-parts.js";
+import { isOwn, mayChange } from "/dashboard/webhooks-api.js";
 import { orNotice } from "/dashboard/webhooks-dialog.js";
-import { action, facts, origin, panel, Rows, setLine, setState, verbatim, word, worded } from "/dashboard/webhooks-parts.js";
+import { action, facts, origin, panel, word, worded } from "/dashboard/webhooks-parts.js";
 import { pathOf, remove, replay, rotate, switchOff, switchOn } from "/dashboard/webhooks-receiver-actions.js";
 import { addReceiver, editReceiver } from "/dashboard/webhooks-receiver-form.js";
 
@@ -66,7 +68,7 @@ class ReceiverRow {
       ...changing(act("test", () => this.sendTest()), act("replay", replay), this.power),
       this.toggle,
     );
-    const head = el("div", { class: "hook-title" }, this.name, this.health, this.status, this.backlog);
+    const head = el("div", { class: "view-title" }, this.name, this.health, this.status, this.backlog);
     const address = el("p", { class: "code" }, this.endpoint, this.events);
     const summary = el("div", { class: "hook-summary" }, head, address, this.problem, this.warnings, this.advice, this.origin, this.tested);
     this.root = el("li", { "data-testid": "receiver" }, summary, buttons, this.more);

@@ -3,9 +3,11 @@
 import { el, setText } from "/dashboard/dom.js";
 import { notice } from "/dashboard/notice.js";
 import { mayOperate } from "/dashboard/session.js";
-import { get, getWhole, mayChange, send } from "/dashboard/webhooks-api.js";
+import { get, send } from "/dashboard/view-api.js";
+import { Rows, setLine, setState, verbatim } from "/dashboard/view-parts.js";
+import { getWhole, mayChange } from "/dashboard/webhooks-api.js";
 import { conflictAt, openForm, orNotice } from "/dashboard/webhooks-dialog.js";
-import { action, origin, panel, Rows, setLine, setState, verbatim, word, worded } from "/dashboard/webhooks-parts.js";
+import { action, origin, panel, word, worded } from "/dashboard/webhooks-parts.js";
 
 /** Rows at first, and added by each "Show more". */
 const ROWS_STEP = 10;
@@ -124,7 +126,7 @@ function makeRow(kind, item) {
       done: () => word("deleted", { name }),
     }),
   );
-  const texts = [el("div", { class: "hook-title" }, title, row.state), row.description, row.summary, row.warnings, row.origin];
+  const texts = [el("div", { class: "view-title" }, title, row.state), row.description, row.summary, row.warnings, row.origin];
   const buttons = el("div", { class: "chaos-buttons" }, edit, ...(mayChange(item) ? [row.power, remove] : []));
   row.root = el("li", { "data-testid": kind.name }, el("div", { class: "hook-summary" }, ...texts), buttons);
   return row;

@@ -1,11 +1,12 @@
 // The Webhooks view: receivers, messages, rules and subscriptions. It polls the distributor, through lb.
 
-import { onAddress, remember } from "/dashboard/address.js";
+import { isShown, onAddress, remember } from "/dashboard/address.js";
 import { byId, el, setAttribute, setText } from "/dashboard/dom.js";
 import { count } from "/dashboard/format.js";
 import { onLanguage, translate } from "/dashboard/i18n.js";
 import { causeOf } from "/dashboard/request.js";
-import { get, newestOnly, onChange, seesAllTenants } from "/dashboard/webhooks-api.js";
+import { get, newestOnly, onChange } from "/dashboard/view-api.js";
+import { seesAllTenants } from "/dashboard/webhooks-api.js";
 import "/dashboard/webhooks-form-words.js";
 import { Messages } from "/dashboard/webhooks-messages.js";
 import { word, worded } from "/dashboard/webhooks-parts.js";
@@ -92,7 +93,7 @@ export function mount(root) {
     routingDueMs = 0;
     messages.goTo(address);
   });
-  onChange(refreshNow);
+  onChange(() => isShown("webhooks") && refreshNow());
   onLanguage(() => {
     for (const part of [receivers, messages, ...routing]) part.show();
     showFigures({});

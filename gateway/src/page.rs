@@ -54,6 +54,10 @@ const FILES: &[(&str, &str)] = files! {
     "webhooks-api.js" "webhooks-dialog.js" "webhooks-fields.js" "webhooks-filters.js" "webhooks-form-words.js" "webhooks-message.js"
     "webhooks-messages.js" "webhooks-parts.js" "webhooks-receiver-actions.js" "webhooks-receiver-form.js" "webhooks-receivers.js"
     "webhooks-routing.js" "webhooks-view.css" "webhooks-view.js" "webhooks-words.js"
+    "view-api.js" "view-parts.css" "view-parts.js" "workflows-approval.js" "workflows-attempts.js" "workflows-definition.js"
+    "workflows-definitions.js" "workflows-graph.js" "workflows-inbox.js" "workflows-items.js" "workflows-layout.js"
+    "workflows-list.js" "workflows-parts.js" "workflows-run.js" "workflows-runs.js" "workflows-steady.js" "workflows-step.js"
+    "workflows-view.css" "workflows-view.js" "workflows-words.js"
 };
 
 fn media_type(name: &str) -> &'static str {
@@ -251,9 +255,9 @@ mod tests {
 
     /// Largest sum of the files that browsers get at the start, bytes.
     const ZIPPED_MAX: usize = 170 * 1024;
-    /// The names of the Webhooks view's files begin so. `webhooks.js` loads them when the view is first shown.
-    const LAZY_PREFIX: &str = "webhooks-";
-    /// Largest sum of those files, bytes.
+    /// The files whose names begin so are loaded when their view is first shown. Both views need those with `view-`.
+    const LAZY_PREFIXES: [&str; 3] = ["webhooks-", "workflows-", "view-"];
+    /// Largest sum of the files with one of those prefixes, bytes.
     const LAZY_ZIPPED_MAX: usize = 40 * 1024;
 
     #[test]
@@ -277,9 +281,10 @@ mod tests {
 
     #[test]
     fn it_is_small() {
-        for (is_lazy, limit) in [(false, ZIPPED_MAX), (true, LAZY_ZIPPED_MAX)] {
-            let files = ASSETS.files.iter();
-            let files = files.filter(|(name, _)| name.starts_with(LAZY_PREFIX) == is_lazy);
+        let prefix_of = |name: &str| LAZY_PREFIXES.into_iter().find(|prefix| name.starts_with(prefix));
+        let lazy = LAZY_PREFIXES.map(|prefix| (Some(prefix), LAZY_ZIPPED_MAX));
+        for (prefix, limit) in lazy.into_iter().chain([(None, ZIPPED_MAX)]) {
+            let files = ASSETS.files.iter().filter(|(name, _)| prefix_of(name) == prefix);
             let zipped: usize = files.map(|(_, asset)| asset.zipped.len()).sum();
             assert!(zipped > 0 && zipped < limit, "{zipped} bytes; the limit is {limit}");
         }

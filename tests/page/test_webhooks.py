@@ -1,14 +1,15 @@
 """The Webhooks view on the real programs: receivers, messages, rules and subscriptions."""
 
 import re
-import subprocess
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
+from controls import button, create_key, dialog, field, log_in
 from layout import each_layout
-from one_process import LOGS, PROGRAM, wait_for
+from one_process import LOGS, wait_for
 from people import serious_faults
 from playwright.sync_api import Locator, Page, expect
 from shop import ERROR_PAGE, Shop, running_shop
@@ -17,6 +18,8 @@ from words import KEY, is_sentence, texts
 
 API = "/api/v1"
 TRIP = {"origin": {"lat": 41.89, "lon": 12.49}, "destination": {"lat": 41.91, "lon": 12.46}, "weight": 1}
+# Earlier tests leave orders in flight. Those may fail on a busy machine, but nobody cancels them.
+NEVER_SENT = "delivery_cancelled"
 # More digits than a double has.
 LONG_NUMBER = 12345678901234567890123
 
@@ -44,18 +47,6 @@ def register(system: System, name: str, url: str, **configuration: object) -> st
 def submit(system: System, name: str, *payloads: object) -> None:
     batch = [{"data_type": "invoice", "payload": payload, "destinations": [{"name": name}]} for payload in payloads]
     system.call("POST", f"{API}/distribution/bulk-submit", {"distributions": batch})
-
-
-def button(within: Page | Locator, name: str) -> Locator:
-    return within.get_by_role("button", name=name, exact=True)
-
-
-def field(within: Page | Locator, label: str) -> Locator:
-    return within.get_by_label(label, exact=True)
-
-
-def dialog(page: Page) -> Locator:
-    return page.get_by_role("dialog").last
 
 
 def receiver(page: Page, name: str) -> Locator:
@@ -117,7 +108,7 @@ def test_a_receiver_is_added_changed_and_deleted(page: Page, system: System, sho
     assert first.startswith("whsec_")
     button(dialog(page), "Close").click()
     expect(events).to_have_accessible_description(re.compile("Warning.*delivery_complete"))
-    events.fill("delivery_failed")
+    events.fill(NEVER_SENT)
     page.get_by_text("More settings").click()
     field(page, "Headers").fill("X-Old: 1\nX-Kept: 2")
     button(page, "Save").click()
@@ -167,7 +158,7 @@ def test_a_new_protocol_can_drop_the_secrets_of_the_old_one(page: Page, system: 
 
 
 def test_a_receivers_options_are_set_and_removed(page: Page, system: System, shop: Shop) -> None:
-    path = f"{API}/destinations/{register(system, 'butcher', f'{shop.url}/204', events=['delivery_failed'])}"
+    path = f"{API}/destinations/{register(system, 'butcher', f'{shop.url}/204', events=[NEVER_SENT])}"
     before = system.call("GET", path)
     page.goto(f"{system.lb}/dashboard#webhooks")
 
@@ -214,7 +205,7 @@ def test_messages_are_filtered_paged_found_and_sent_again(page: Page, system: Sy
     page.reload()
     button(page, "Send again").click()
     expect(dialog(page)).to_contain_text("Attempt 2")
-    resent = shop.accepted[30]["webhook-id"]
+    resent = shop.accepted[-1]["webhook-id"]
     page.keyboard.press("Escape")
 
     field(page, "From").fill("2999-01-01T00:00")
@@ -319,15 +310,7 @@ def test_rules_and_subscriptions_are_added_changed_and_deleted(page: Page, syste
 def test_staff_see_all_tenants_and_only_the_buttons_that_they_may_use(page: Page, tmp_path: Path) -> None:
     secured = running(tmp_path, "webhooks-secure", "--secure", ALLOW_NETS="127.0.0.0/8")
     with secured as system, running_shop() as shop, running_shop() as other:
-
-        def key(name: str, role: str, tenant: str = "default") -> str:
-            line: list[str | Path] = [PROGRAM, "key", "create", name, "--role", role, "--tenant", tenant]
-            line += ["--url", system.lb, "--data-dir", tmp_path]
-            return subprocess.run(line, capture_output=True, text=True, check=True, timeout=WAIT_SEC).stdout.strip()
-
-        def log_in(secret: str) -> None:
-            page.locator(".login input").fill(secret)
-            page.keyboard.press("Enter")
+        key = partial(create_key, system, tmp_path)
 
         def add(name: str, secret: str) -> None:
             body = registration(name, f"{shop.url}/204", headers={"X-Token": "sesame"})
@@ -339,13 +322,13 @@ def test_staff_see_all_tenants_and_only_the_buttons_that_they_may_use(page: Page
         add("theirs", key("<b>till</b>", "customer", "bakery"))
         ours, theirs = receiver(page, "ours"), receiver(page, "theirs")
         page.goto(f"{system.lb}/dashboard#webhooks")
-        log_in(key("wall", "viewer"))
+        log_in(page, key("wall", "viewer"))
         expect(ours.get_by_role("button")).to_have_text(["Messages", "Settings", "More"])
         expect(page.get_by_role("button", name="Add a")).to_have_count(0)
         expect(theirs).to_have_count(0)
 
         button(page, "Log out").click()
-        log_in(operator)
+        log_in(page, operator)
         page.get_by_label("of all tenants").check()
         expect(theirs).to_contain_text("Tenant bakery · made with the key <b>till</b>")
         expect(theirs.get_by_role("button")).to_have_text(["Settings", "More"])

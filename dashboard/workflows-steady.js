@@ -1,0 +1,35 @@
+// Keeps the control under the pointer in its place while a live update changes what lies above it.
+
+import { byId } from "/dashboard/dom.js";
+import { newestOnly } from "/dashboard/view-api.js";
+
+const view = byId("workflows-view");
+
+/** Space that was added where the page could not scroll far enough, in pixels. */
+const slack = { top: 0, bottom: 0 };
+
+function setSlack(top, bottom) {
+  Object.assign(slack, { top, bottom });
+  view.style.marginTop = `${top}px`;
+  view.style.marginBottom = `${bottom}px`;
+}
+
+export const removeSlack = () => setSlack(0, 0);
+
+/** Runs `update`, and scrolls by as much as that has moved the control. */
+export function steadily(update) {
+  const control = view.querySelector(":is(button, a, summary, select, input):hover");
+  const before = control?.getBoundingClientRect().top;
+  update();
+  if (!control?.checkVisibility()) return removeSlack();
+  const moved = () => Math.round(control.getBoundingClientRect().top - before);
+  if (moved()) scrollBy(0, moved());
+  if (moved() < 0) setSlack(slack.top - moved(), slack.bottom);
+  if (moved() > 0) {
+    setSlack(slack.top, slack.bottom + moved() + innerHeight);
+    scrollBy(0, moved());
+  }
+}
+
+/** A function that reads, and shows the newest response steadily. */
+export const live = (read, show) => newestOnly(read, (response) => steadily(() => show(response)));
