@@ -44,7 +44,7 @@ impl WorkflowMetrics {
 
     /// Counts a workflow that has ended at `now`, once `tx` has committed.
     pub(crate) fn count_end(self: &Arc<Self>, tx: &mut dyn Transaction, state: &State, now: Timestamp) {
-        if state.ended_at != Some(now) {
+        if state.ended_at != Some(now) || state.is_item() {
             return;
         }
         let failures = state

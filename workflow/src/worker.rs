@@ -19,6 +19,7 @@ use crate::client::{ServiceClient, ServiceRequest};
 use crate::engine::transition::LockedWorkflow;
 use crate::engine::{Engine, start};
 use crate::model::attempt::{AttemptResult, History, KEY_LIFETIME, NextAttempt, decide};
+use crate::model::children::messages::ChildEvent;
 use crate::model::event::{Event, Purpose};
 use crate::model::services::{DISTRIBUTOR, WORKFLOW};
 use crate::store;
@@ -61,7 +62,12 @@ impl TaskHandler for Worker {
         match task {
             Task::Call(call) => Some(self.call(job, call).await.unwrap_or_else(Attempt::from)),
             Task::Notify(notify) => Some(self.notify(job, notify).await.into()),
-            Task::Timer(_) | Task::Deadline(_) | Task::Arrival(_) | Task::Start(_) => None,
+            Task::Timer(_)
+            | Task::Deadline(_)
+            | Task::Arrival(_)
+            | Task::Start(_)
+            | Task::Order(_)
+            | Task::Report(_) => None,
         }
     }
 
@@ -95,8 +101,13 @@ impl TaskHandler for Worker {
             Task::Timer(timer) | Task::Deadline(timer) => {
                 (&timer.workflow, timer.job.map_or(Event::TimedOut, Event::TimerFired))
             }
+            Task::Order(task) => (&task.workflow, Event::Children(ChildEvent::Ordered(task.order))),
+            Task::Report(task) => (
+                &task.workflow,
+                Event::Children(ChildEvent::Reported(task.report.clone())),
+            ),
         };
-        self.settle_with_event(tx, job, &Outcome::Done, workflow, event, now)
+        self.settle_with_events(tx, job, &Outcome::Done, workflow, vec![event], now)
     }
 
     fn abandon(
@@ -109,7 +120,11 @@ impl TaskHandler for Worker {
     ) -> Result<Settled, SettleError> {
         let error = reason.to_owned();
         let dead = Outcome::Dead { error };
-        let (workflow, key) = match task {
+        let abandoned = |job| Event::JobAbandoned {
+            job,
+            reason: reason.to_owned(),
+        };
+        let (workflow, events) = match task {
             Task::Notify(_) => {
                 let settled = settle(tx, job, &dead, now)?;
                 // Nothing replays a notification, and it may hold personal data.
@@ -124,13 +139,20 @@ impl TaskHandler for Worker {
                 start::fail_triggered(&self.engine, tx, task, reason, now)?;
                 return Ok(settled);
             }
-            Task::Call(call) => (&call.workflow, Some(call.plan.job)),
-            Task::Arrival(arrival) => (&arrival.workflow, Some(arrival.job)),
-            Task::Timer(timer) | Task::Deadline(timer) => (&timer.workflow, timer.job),
+            Task::Call(call) => (&call.workflow, vec![abandoned(Some(call.plan.job))]),
+            Task::Arrival(arrival) => (&arrival.workflow, vec![abandoned(Some(arrival.job))]),
+            Task::Timer(timer) | Task::Deadline(timer) => (&timer.workflow, vec![abandoned(timer.job)]),
+            Task::Order(task) => {
+                let event = ChildEvent::OrderAbandoned(task.order, reason.to_owned());
+                (&task.workflow, vec![Event::Children(event)])
+            }
+            // The parent would wait for the report forever. Once it has stopped, the report starts no further step.
+            Task::Report(task) => {
+                let reported = Event::Children(ChildEvent::Reported(task.report.clone()));
+                (&task.workflow, vec![abandoned(None), reported])
+            }
         };
-        let reason = reason.to_owned();
-        let (settled, _) =
-            self.settle_with_event(tx, job, &dead, workflow, Event::JobAbandoned { job: key, reason }, now)?;
+        let (settled, _) = self.settle_with_events(tx, job, &dead, workflow, events, now)?;
         Ok(settled)
     }
 }
@@ -256,20 +278,20 @@ impl Worker {
         Ok(outcome)
     }
 
-    /// Settles a job, and applies an event to its workflow unless that has been deleted.
-    fn settle_with_event(
+    /// Settles a job, and applies events to its workflow unless that has been deleted.
+    fn settle_with_events(
         &self,
         tx: &mut dyn Transaction,
         job: &Job,
         outcome: &Outcome,
         workflow: &WorkflowId,
-        event: Event,
+        events: Vec<Event>,
         now: Timestamp,
     ) -> Recorded {
         let workflow = LockedWorkflow::lock(&self.engine, tx, workflow)?;
         let settled = settle(tx, job, outcome, now)?;
         match workflow {
-            Some(workflow) => Ok((settled, workflow.apply_events(tx, [event], now)?.next)),
+            Some(workflow) => Ok((settled, workflow.apply_events(tx, events, now)?.next)),
             None => Ok((settled, Next::default())),
         }
     }

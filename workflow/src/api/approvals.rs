@@ -59,7 +59,7 @@ fn page(
         let Some((step, task)) = step.and_then(|step| Some((step, human_task(&definition, &row.state, step)?))) else {
             continue;
         };
-        let (input, item) = (row.state.input().clone(), None);
+        let (input, item) = engine.input_and_item(tx, &row.state)?;
         let results = row.state.steps.iter().map(|step| &step.result);
         bytes += results.chain([&input]).chain(&item).map(memory_bytes).sum::<usize>();
         items.push(Approval {

@@ -135,7 +135,7 @@ pub(super) fn right_to_decide(kind: &Kind) -> Right {
     }
 }
 
-fn step_index(definition: &Definition, id: &StepId) -> Result<usize> {
+pub(super) fn step_index(definition: &Definition, id: &StepId) -> Result<usize> {
     definition
         .step(id)
         .ok_or_else(|| Error::not_found(format!("no step {id:?}")))

@@ -11,6 +11,7 @@ mod deletion;
 mod document_body;
 mod events;
 mod export;
+mod items;
 mod paging;
 mod routes;
 mod services;

@@ -12,8 +12,8 @@ use workflow_api::workflows::{Cancellation, IdempotencyKey, StartBody, Started};
 
 use super::app::App;
 use super::{
-    approvals, bulk, callbacks, changes, checks, definitions, deletion, events, export, services, statistics, webhooks,
-    workflows,
+    approvals, bulk, callbacks, changes, checks, definitions, deletion, events, export, items, services, statistics,
+    webhooks, workflows,
 };
 
 const OPENAPI: &str = include_str!("../../../docs/workflow-openapi.json");
@@ -98,6 +98,9 @@ fn workflow_routes() -> Table {
             .doc("listApprovals", "List the human tasks that wait, oldest first"),
         post("/workflows/export", Admin, export::export).doc("exportPerson", "Export what is stored about a person"),
         post("/workflows/erase", Admin, deletion::erase).doc("erasePerson", "Erase what is stored about a person"),
+        of_workflow(get("/workflows/{id}/steps/{step}/items", View, items::list))
+            .example("step", "parcels")
+            .doc("listItems", "List the items of a for_each"),
         get("/workflows/slow", View, statistics::slow).doc(
             "listSlow",
             "List workflows that have run for longer than 95 % of recent runs",

@@ -176,11 +176,13 @@ pub(super) fn read_details(
     id: &WorkflowId,
 ) -> Result<Details> {
     let (row, definition) = load(engine, tx, owner, id)?;
+    let (input, item) = engine.input_and_item(tx, &row.state)?;
     Ok(Details {
         workflow: progress(tx, &row, &definition)?,
-        input: row.state.input().clone(),
+        input,
+        item,
+        document: engine.document(tx, &row)?,
         steps: steps(&definition, row.state.steps),
-        document: store::definitions::document(tx, &engine.vault, &row.document_hash)?.unwrap_or_default(),
         warnings: definition.warnings.clone(),
         data_subject: row.state.keys.data_subject,
         log: store::workflows::log(tx, &engine.vault, id)?,
@@ -206,7 +208,9 @@ pub(super) fn progress(tx: &mut dyn Transaction, row: &WorkflowRow, definition: 
         .iter()
         .position(|step| step.status == StepStatus::Running || step.is_undoing);
     let usual_ms = match state.status {
-        WorkflowStatus::Running => store::statistics::mean_duration_ms(tx, &row.owner, &row.definition_id)?,
+        WorkflowStatus::Running if !state.is_item() => {
+            store::statistics::mean_duration_ms(tx, &row.owner, &row.definition_id)?
+        }
         _ => None,
     };
     Ok(Progress {
@@ -220,6 +224,8 @@ pub(super) fn progress(tx: &mut dyn Transaction, row: &WorkflowRow, definition: 
         completed_at: state.ended_at,
         estimated_completion: usual_ms.map(|ms| Timestamp::from_millis(state.started_at.as_millis() + ms)),
         reason: state.reason.clone(),
+        parent: state.parent.as_deref().map(Into::into),
+        output: state.output.clone(),
     })
 }
 
@@ -239,6 +245,11 @@ fn steps(definition: &Definition, states: Steps) -> BTreeMap<StepId, StepProgres
                 _ => Vec::new(),
             },
             needs_decision: step.needs,
+            child: step.children.as_ref().and_then(|roster| roster.child.clone()),
+            items: step
+                .children
+                .filter(|_| matches!(defined.kind, Kind::ForEach(_)))
+                .map(|roster| roster.counts()),
             warnings: step.warnings,
         });
     definition

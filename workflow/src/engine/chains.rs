@@ -21,6 +21,8 @@ use crate::store::workflows::WorkflowRow;
 const LOOPING_MAX: i64 = 200;
 /// Most workflows below the first one's direct children. Those are not counted, because its document bounds them.
 const DESCENDANTS_MAX: i64 = 10_000;
+/// Most items and child workflows below one workflow, at all depths. They are stored, and deleted, together.
+const TREE_MAX: i64 = 50_000;
 /// How long a workflow must have run to hand its place on.
 const RECURRING_MIN: Duration = Duration::from_mins(1);
 
@@ -33,6 +35,8 @@ pub(super) enum ChainLimit {
     Looping,
     #[error("the chain is too large: it has started {DESCENDANTS_MAX} workflows, which is the limit")]
     Descendants,
+    #[error("its workflow would have more than {TREE_MAX} items and child workflows in all, which is the limit")]
+    Tree,
 }
 
 impl ChainLimit {
@@ -58,6 +62,23 @@ impl Link<'_> {
         if self.takes_over(tx, now)? {
             return Ok(Ok(self.cause.replacing_last(self.workflow)));
         }
+        self.lengthen(tx, now)
+    }
+
+    /// Like [`Self::admit`], for a child below `root`. It never takes its parent's place, because the parent waits for it.
+    pub(super) fn admit_child(
+        &self,
+        tx: &mut dyn Transaction,
+        root: &str,
+        now: Timestamp,
+    ) -> Result<Result<Chain, ChainLimit>, DbError> {
+        match grow_tree(tx, self.owner, root, 1, now)? {
+            Ok(()) => self.lengthen(tx, now),
+            Err(limit) => Ok(Err(limit)),
+        }
+    }
+
+    fn lengthen(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<Result<Chain, ChainLimit>, DbError> {
         let chain = match self.cause.through_workflow(self.workflow, self.definition) {
             Ok(chain) => chain,
             Err(error) => return Ok(Err(error.into())),
@@ -95,9 +116,41 @@ impl Link<'_> {
     }
 }
 
+/// Counts further items or child workflows below `root`, unless they exceed the limit.
+pub(super) fn grow_tree(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    root: &str,
+    count: usize,
+    now: Timestamp,
+) -> Result<Result<(), ChainLimit>, DbError> {
+    let (origin, count) = (format!("tree {root}"), i64::try_from(count).unwrap_or(TREE_MAX + 1));
+    let mut add = |descendants| {
+        chains::add(
+            tx,
+            owner,
+            &origin,
+            &Counts {
+                descendants,
+                looping: 0,
+            },
+            now,
+        )
+    };
+    if add(count)?.descendants <= TREE_MAX {
+        return Ok(Ok(()));
+    }
+    add(-count)?;
+    Ok(Err(ChainLimit::Tree))
+}
+
 /// Makes a workflow that is being retried the next link of `cause`. Otherwise a workflow that retries whatever fails would never
 /// lengthen a chain. A person's retry has an empty cause, and so begins a new chain.
 pub(crate) fn relink(tx: &mut dyn Transaction, row: &mut WorkflowRow, cause: &Chain, now: Timestamp) -> Result<()> {
+    // A child has its place from its parent, and runs again only with it.
+    if row.state.parent.is_some() {
+        return Ok(());
+    }
     if cause.is_empty() {
         chains::reset(tx, &row.owner, &row.state.id)?;
     }

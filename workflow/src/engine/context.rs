@@ -6,17 +6,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use db::{DbError, Transaction};
 use db_service::vault::Vault;
 use error::Result;
+use expr::Json;
 use lru::LruCache;
+use workflow_api::StepId;
 
 use super::cache::StateCache;
+use super::scopes::ScopeCache;
 use crate::metrics::WorkflowMetrics;
 use crate::model::services::ConfiguredServices;
 use crate::store;
+use crate::store::workflows::WorkflowRow;
 use workflow_document::Level;
-use workflow_document::definition::Definition;
+use workflow_document::definition::{Definition, Kind};
+use workflow_document::item::item_document;
 
 /// Capacity of the cache of parsed documents.
 const CACHE_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
+
+/// What an item has in place of a document's hash: that of its parent, and its step.
+pub(super) fn item_document_key(hash: &str, step: &StepId) -> String {
+    format!("{hash}#{step}")
+}
 
 #[derive(Debug)]
 pub(crate) struct Engine {
@@ -26,6 +36,7 @@ pub(crate) struct Engine {
     /// Parsed documents by hash.
     cache: Mutex<LruCache<String, Arc<Definition>>>,
     states: Mutex<StateCache>,
+    pub(super) scopes: ScopeCache,
 }
 
 impl Engine {
@@ -37,6 +48,7 @@ impl Engine {
             vault,
             cache,
             states: Mutex::new(StateCache::new()),
+            scopes: ScopeCache::new(),
         }
     }
 
@@ -50,8 +62,25 @@ impl Engine {
         self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The document with this hash.
+    /// The document of a workflow as its author wrote it. For an item, the part that it runs.
+    pub(crate) fn document(&self, tx: &mut dyn Transaction, row: &WorkflowRow) -> Result<Json> {
+        let hash = row.document_hash.split('#').next().unwrap_or_default();
+        let document = store::definitions::document(tx, &self.vault, hash)?.unwrap_or_default();
+        Ok(match &row.state.parent {
+            Some(parent) if row.state.is_item() => item_document(&document, parent.step),
+            _ => document,
+        })
+    }
+
+    /// The document with this hash, or the steps of an item.
     pub(crate) fn definition(&self, tx: &mut dyn Transaction, hash: &str) -> Result<Arc<Definition>> {
+        if let Some((hash, step)) = hash.split_once('#') {
+            let whole = self.definition(tx, hash)?;
+            return match whole.step(step).map(|step| &whole.steps[step].kind) {
+                Some(Kind::ForEach(each)) => Ok(Arc::clone(&each.body)),
+                _ => Err(DbError::Unexpected("an item has no for_each".to_owned()).into()),
+            };
+        }
         let cache = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(definition) = cache().get(hash) {
             return Ok(Arc::clone(definition));

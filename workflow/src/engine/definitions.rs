@@ -136,10 +136,14 @@ pub(crate) fn find(
     id: &DefinitionId,
     version: Option<&str>,
 ) -> Result<VersionRow> {
-    store::definitions::find(tx, owner, id, version.unwrap_or_default())?.ok_or_else(|| {
-        let version = version.map_or("active version".to_owned(), |version| format!("version {version:?}"));
-        Error::not_found(format!("no {version} of a workflow {id:?}"))
-    })
+    store::definitions::find(tx, owner, id, version.unwrap_or_default())?
+        .ok_or_else(|| Error::not_found(no_version(id, version)))
+}
+
+/// The message that there is no such version.
+pub(super) fn no_version(id: &DefinitionId, version: Option<&str>) -> String {
+    let version = version.map_or("active version".to_owned(), |version| format!("version {version:?}"));
+    format!("no {version} of a workflow {id:?}")
 }
 
 /// Probable mistakes in a document that is used at `now`. `stored` is its version, if it has one.
@@ -182,6 +186,17 @@ pub(crate) fn missing<'a>(
             Referent::Service(name) => store::services::find(tx, &engine.configured, owner, name)?
                 .is_none()
                 .then(|| format!("the service {name:?} is not registered; its steps wait until it is")),
+            Referent::Workflow(id, version) => {
+                let version = version.as_deref();
+                let found = store::definitions::find(tx, owner, id, version.unwrap_or_default())?;
+                let issue = || {
+                    format!(
+                        "there is {}; its step fails unless it is stored by then",
+                        no_version(id, version)
+                    )
+                };
+                found.is_none().then(issue)
+            }
         };
         missing.extend(issue.map(|issue| (referent.clone(), issue)));
     }

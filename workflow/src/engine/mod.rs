@@ -3,17 +3,20 @@
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
 //! - `dry_run`: how a workflow would begin
+//! - `children`: what parents and children ask of each other; `scopes`: what items read of their parent
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
 //! - `cache`: large states between their transitions
 
 pub(crate) mod approvals;
 mod cache;
 pub(crate) mod chains;
+mod children;
 mod context;
 pub(crate) mod definitions;
 pub(crate) mod dry_run;
 pub(crate) mod events;
 mod notify;
+mod scopes;
 pub(crate) mod start;
 pub(crate) mod transition;
 

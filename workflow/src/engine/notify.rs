@@ -38,7 +38,8 @@ impl Snapshot {
     fn changes(&self, definition: &Definition, state: &State) -> Vec<(String, Option<usize>)> {
         let mut changes = Vec::new();
         // A retry can fail again within one transition, which changes only the time.
-        if state.status.has_ended() && (state.status, state.ended_at) != (self.status, self.ended_at) {
+        let has_ended = state.status.has_ended() && (state.status, state.ended_at) != (self.status, self.ended_at);
+        if has_ended && !state.is_item() {
             changes.push((end_event_name(state.status), None));
         }
         for &(number, ref before) in &self.steps {

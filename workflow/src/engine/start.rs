@@ -184,7 +184,7 @@ fn insert_triggered(
 }
 
 /// The state of a workflow before it starts, with a new id.
-fn new_state(plan: &StartPlan, definition: &Definition) -> State {
+pub(super) fn new_state(plan: &StartPlan, definition: &Definition) -> State {
     let mut state = State::new(Uuid::now_v7().to_string().into(), definition, plan.input.clone());
     state.follows = plan.follows;
     state.keys = plan.keys.clone();

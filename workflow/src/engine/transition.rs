@@ -13,6 +13,7 @@ use jobs::{Next, queue};
 use workflow_api::workflows::LogEvent;
 use workflow_api::{WorkflowId, WorkflowStatus};
 
+use super::children::Family;
 use super::context::Engine;
 use super::notify::{Snapshot, notify};
 use super::{approvals, events};
@@ -70,10 +71,11 @@ impl<'a> LockedWorkflow<'a> {
 
     /// Loads and locks a workflow of any owner.
     pub(crate) fn lock(engine: &'a Engine, tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<Self>> {
-        let Some(row) = workflows::lock(tx, &engine.vault, id, || engine.states().take(id))? else {
+        let Some(mut row) = workflows::lock(tx, &engine.vault, id, || engine.states().take(id))? else {
             return Ok(None);
         };
         let definition = engine.definition(tx, &row.document_hash)?;
+        engine.attach_scope(tx, &mut row.state)?;
         Ok(Some(Self::new(engine, row, definition)))
     }
 
@@ -112,6 +114,11 @@ impl<'a> LockedWorkflow<'a> {
         })
     }
 
+    fn add_due_job(&mut self, id: String) {
+        self.next.has_others |= self.next.id.is_some();
+        self.next.id.get_or_insert(id);
+    }
+
     fn log(&mut self, tx: &mut dyn Transaction, line: Option<Line>, now: Timestamp) -> Result<(), DbError> {
         if let Some(Line { event, step, details }) = line {
             let entry = NewLogEntry {
@@ -131,12 +138,7 @@ impl<'a> LockedWorkflow<'a> {
     }
 
     /// Executes a command. Returns the resulting event if the command completes at once.
-    fn execute(
-        &mut self,
-        tx: &mut dyn Transaction,
-        command: Command,
-        now: Timestamp,
-    ) -> Result<Option<Event>, DbError> {
+    fn execute(&mut self, tx: &mut dyn Transaction, command: Command, now: Timestamp) -> Result<Option<Event>> {
         let (owner, state, vault) = (&self.row.owner, &self.row.state, &self.engine.vault);
         let id_of = |job: JobKey| job.id(&state.id, &self.definition);
         let deadline_id = || format!("{}.deadline", state.id);
@@ -156,8 +158,20 @@ impl<'a> LockedWorkflow<'a> {
                     chain: state.chain.clone(),
                 };
                 Task::Call(Json(call)).enqueue(tx, vault, &job_id, now)?;
-                self.next.has_others |= self.next.id.is_some();
-                self.next.id.get_or_insert(job_id);
+                self.add_due_job(job_id);
+            }
+            Command::Children(command) => {
+                let family = Family {
+                    engine: self.engine,
+                    row: &self.row,
+                    definition: &self.definition,
+                    now,
+                };
+                let executed = family.execute(tx, *command)?;
+                if let Some(job_id) = executed.job {
+                    self.add_due_job(job_id);
+                }
+                return Ok(executed.answer.map(Event::Children));
             }
             Command::Repeat(job) => {
                 queue::replay(tx, &id_of(job), now, now + KEY_LIFETIME)?;

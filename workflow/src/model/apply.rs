@@ -16,20 +16,17 @@ use workflow_document::definition::{CallStep, Definition, Kind};
 /// The present state does not allow it. Then nothing has changed.
 pub(crate) fn apply(definition: &Definition, state: &mut State, event: Event, now: Timestamp) -> Result<Vec<Command>> {
     let mut machine = Machine::new(definition, state, now);
+    let known = machine.known_standing(&event);
     machine.handle(event)?;
     machine.advance();
+    machine.report(known.as_ref());
     Ok(machine.commands)
 }
 
 impl Machine<'_> {
     fn handle(&mut self, event: Event) -> Result<()> {
         match event {
-            Event::Started => {
-                self.state.status = WorkflowStatus::Running;
-                self.state.started_at = self.now;
-                self.commands
-                    .push(Command::SetDeadline(self.now + self.definition.timeout));
-            }
+            Event::Started => self.begin(),
             Event::CallEnded(job, result) => self.job_ended(job, result),
             Event::CalledBack(job, result) => {
                 if !self.is_current(job) {
@@ -88,8 +85,14 @@ impl Machine<'_> {
             },
             Event::Retried(step) => self.retried(step)?,
             Event::Skipped(step) => self.skipped(step)?,
+            Event::Children(event) => self.handle_child_event(event),
         }
         Ok(())
+    }
+
+    pub(super) fn begin(&mut self) {
+        (self.state.status, self.state.started_at) = (WorkflowStatus::Running, self.now);
+        self.commands.push(Command::SetDeadline(self.now + self.timeout()));
     }
 
     /// Starts the steps that are ready, advances compensation, and ends the workflow when nothing is left.
@@ -105,7 +108,7 @@ impl Machine<'_> {
             self.cancel_losers();
             if !self.start_next() {
                 if self.summary().open.is_empty() {
-                    self.end(WorkflowStatus::Completed);
+                    self.finish();
                 }
                 break;
             }
@@ -161,7 +164,7 @@ impl Machine<'_> {
     }
 
     /// Ends a step with its result. It fails if the result is not what `expect` asks for.
-    fn complete_if_expected(&mut self, step: usize, result: Json) {
+    pub(super) fn complete_if_expected(&mut self, step: usize, result: Json) {
         let Some(expect) = &self.definition.steps[step].expect else {
             return self.complete(step, result);
         };
@@ -191,7 +194,7 @@ impl Machine<'_> {
                 self.commands.push(Command::DeleteJob(job));
                 self.fail(job.step, "nobody decided in time");
             }
-            Kind::Call(_) => {}
+            Kind::Call(_) | Kind::ForEach(_) | Kind::Workflow(_) => {}
         }
     }
 
@@ -220,7 +223,7 @@ impl Machine<'_> {
     }
 
     /// Begins compensation: no more steps start. Calls that may have been sent must end before any undo.
-    fn begin_compensation(&mut self, ends_as: WorkflowStatus, reason: &str) {
+    pub(super) fn begin_compensation(&mut self, ends_as: WorkflowStatus, reason: &str) {
         self.state.status = WorkflowStatus::Compensating;
         self.state.ends_as = Some(ends_as);
         self.state.reason = Some(reason.to_owned());
@@ -236,7 +239,7 @@ impl Machine<'_> {
     }
 
     /// Stops the workflow because one of its jobs cannot run. A person decides before anything is undone.
-    fn job_abandoned(&mut self, job: Option<JobKey>, reason: &str) {
+    pub(super) fn job_abandoned(&mut self, job: Option<JobKey>, reason: &str) {
         if let Some(job) = job {
             self.end_dead_job(job, reason);
         }
@@ -248,10 +251,9 @@ impl Machine<'_> {
         {
             return;
         }
-        let steps = self.state.steps.iter_mut().zip(&self.definition.steps);
-        let undoable = steps.filter(|(state, step)| state.has_effect && step.kind.compensation().is_some());
-        if let Some((last, _)) = undoable.max_by_key(|(state, _)| state.order) {
-            last.needs = Some(format!("it has not been undone: {reason}"));
+        let undoable = (0..self.state.steps.len()).filter(|step| self.can_undo(*step));
+        if let Some(last) = undoable.max_by_key(|step| self.state.steps[*step].order) {
+            self.state.steps[last].needs = Some(format!("it has not been undone: {reason}"));
         }
     }
 

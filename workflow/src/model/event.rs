@@ -7,6 +7,7 @@ use expr::Json;
 use serde::{Deserialize, Serialize};
 use workflow_api::{ServiceName, WorkflowId};
 
+use super::children::messages::{ChildCommand, ChildEvent};
 use workflow_document::definition::Definition;
 
 /// Something that happened to a workflow.
@@ -60,6 +61,8 @@ pub(crate) enum Event {
     Retried(Option<usize>),
     /// A person skips a step that needs a decision.
     Skipped(usize),
+    /// Something about its parent or its children.
+    Children(ChildEvent),
 }
 
 /// Identifies a job within a workflow: its step, run and purpose.
@@ -140,6 +143,8 @@ pub(crate) enum Command {
     SetDeadline(Timestamp),
     /// Remove the deadline, because the workflow has ended.
     ClearDeadline,
+    /// Something about its parent or its children.
+    Children(Box<ChildCommand>),
 }
 
 /// A call to make.

@@ -2,6 +2,7 @@
 
 use workflow_api::workflows::LogEvent;
 
+use super::children::messages::{Action, ChildEvent, Standing};
 use super::event::{CallResult, Event, Purpose};
 
 /// Longest details of a line, in characters.
@@ -64,6 +65,40 @@ impl Line {
             Event::Cancelled(reason) => Self::new(LogEvent::Cancelled, None, Some(reason)),
             Event::Retried(step) => Self::new(LogEvent::Retried, *step, None),
             Event::Skipped(step) => Self::new(LogEvent::Skipped, Some(*step), None),
+            Event::Children(event) => return Self::about_children(event),
+        })
+    }
+
+    /// Items that go well have no line in their parent's log, which they would fill.
+    fn about_children(event: &ChildEvent) -> Option<Self> {
+        Some(match event {
+            ChildEvent::Ordered(order) => match order.action {
+                Action::Run => Self::new(LogEvent::Begun, None, None),
+                Action::Cancel => Self::new(LogEvent::Cancelled, None, Some("its parent asked it to stop")),
+                Action::Undo => Self::new(LogEvent::Cancelled, None, Some("its parent asked it to undo its steps")),
+                Action::Retry => Self::new(LogEvent::Retried, None, Some("through its parent")),
+                Action::Skip => Self::new(LogEvent::Skipped, None, Some("through its parent")),
+            },
+            ChildEvent::OrderAbandoned(_, reason) => Self::new(LogEvent::GivenUp, None, Some(reason)),
+            ChildEvent::Reported(report) => {
+                let (event, reason) = match &report.standing {
+                    Standing::Open { .. } | Standing::Completed { .. } => return None,
+                    Standing::Failed(reason) => (LogEvent::NotDone, reason),
+                    Standing::Cancelled(reason) => (LogEvent::Undone, reason),
+                };
+                let details = format!("workflow {}: {reason}", report.child);
+                Self::new(event, Some(report.step), Some(&details))
+            }
+            ChildEvent::ScopeStored(step, Ok(total)) => {
+                Self::new(LogEvent::Begun, Some(*step), Some(&format!("{total} items")))
+            }
+            ChildEvent::WorkflowStarted(step, Ok(child)) => {
+                Self::new(LogEvent::Begun, Some(*step), Some(&format!("workflow {}", child.id)))
+            }
+            ChildEvent::ScopeStored(step, Err(error)) | ChildEvent::WorkflowStarted(step, Err(error)) => {
+                Self::new(LogEvent::NotDone, Some(*step), Some(error))
+            }
+            ChildEvent::Collected(step, _) => Self::new(LogEvent::Done, Some(*step), None),
         })
     }
 }

@@ -12,7 +12,7 @@ use super::summary::Summary;
 use workflow_document::definition::{Definition, Kind};
 
 /// Largest total size of a workflow's results, in bytes.
-const RESULTS_MAX: usize = 1024 * 1024;
+pub(super) const RESULTS_MAX: usize = 1024 * 1024;
 
 /// The state that an event changes, and the commands that it has produced so far.
 pub(super) struct Machine<'a> {
@@ -98,6 +98,9 @@ impl<'a> Machine<'a> {
             return;
         }
         if state.status == StepStatus::Running {
+            if state.children.is_some() {
+                return self.stop_children(step);
+            }
             let purpose = match self.definition.steps[step].kind {
                 Kind::Call(_) => Purpose::Poll,
                 _ => Purpose::Timer,

@@ -8,6 +8,7 @@
 //! - `steps`: records which steps change; `summary`, `graph`, `step_set`: what holds for all steps, kept up to date from that
 //! - `apply`: the transition function; `machine`: its basic changes; `start`: how steps start; `undo`: compensation
 //! - `race`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
+//! - `children`: `for_each` and child workflows
 //! - `evaluate`: the errors and warnings of expressions
 //! - `attempt`: when a call is retried
 //! - `start_request`, `external`, `services`: what requests may contain; `statistics`: figures about past runs
@@ -15,6 +16,7 @@
 pub(crate) mod apply;
 pub(crate) mod approval;
 pub(crate) mod attempt;
+pub(crate) mod children;
 mod evaluate;
 pub(crate) mod event;
 pub(crate) mod external;

@@ -4,6 +4,7 @@ use clock::Timestamp;
 use error::{Error, Result};
 use workflow_api::{StepStatus, WorkflowStatus};
 
+use super::children::messages::Action;
 use super::event::{Command, JobKey, Purpose};
 use super::machine::Machine;
 use super::state::StepState;
@@ -25,6 +26,13 @@ impl Machine<'_> {
                 self.state.status
             )));
         }
+        // The parent has acted on this end, and would not learn of another one.
+        if let Some(parent) = &self.state.parent {
+            return Err(Error::conflict(format!(
+                "it runs again only with its parent; retry workflow {}",
+                parent.root
+            )));
+        }
         if let Some(step) = only
             && matches!(
                 self.state.steps[step].status,
@@ -38,15 +46,19 @@ impl Machine<'_> {
     }
 
     /// Resets each step that has not completed, or that built on an effect that was undone.
-    fn restart(&mut self) {
-        let outdated = self.outdated_steps();
+    pub(super) fn restart(&mut self) {
+        let (outdated, has_outdated_values) = self.outdated_steps();
         let since: Vec<Timestamp> = (0..outdated.len())
             .map(|step| self.state.events_since(self.definition, step))
             .collect();
         for (number, state) in self.state.steps.iter_mut().enumerate() {
             if state.status != StepStatus::Completed || outdated[number] {
+                // Children are retried in place, so that they too keep what has completed, unless what they were given is outdated.
+                let has_run = state.started_at.is_some() || state.children.is_some();
+                let children = state.children.take().filter(|_| !has_outdated_values[number]);
                 *state = StepState {
-                    run: state.run + u32::from(state.started_at.is_some()),
+                    run: state.run + u32::from(has_run && children.is_none()),
+                    children,
                     // An earlier event may be about the effect that was undone.
                     events_since: Some(if outdated[number] { self.now } else { since[number] }),
                     ..StepState::default()
@@ -55,15 +67,15 @@ impl Machine<'_> {
                 state.has_effect |= std::mem::take(&mut state.has_kept_effect);
             }
         }
-        (self.state.status, self.state.started_at, self.state.ended_at) = (WorkflowStatus::Running, self.now, None);
-        (self.state.ends_as, self.state.reason) = (None, None);
-        self.commands
-            .push(Command::SetDeadline(self.now + self.definition.timeout));
+        (self.state.ended_at, self.state.ends_as, self.state.reason) = (None, None, None);
+        self.begin();
     }
 
-    /// For each step, whether it was undone or depends on one that was. A `join: any` depends only on the branch that won it.
-    fn outdated_steps(&self) -> Vec<bool> {
+    /// For each step: whether it was undone or depends on one that was, and the latter alone. A `join: any` depends only on the
+    /// branch that won it.
+    fn outdated_steps(&self) -> (Vec<bool>, Vec<bool>) {
         let mut outdated = vec![false; self.state.steps.len()];
+        let mut has_outdated_values = outdated.clone();
         for &number in &self.definition.sorted {
             let (step, state) = (&self.definition.steps[number], &self.state.steps[number]);
             let is_lasting_winner = |parent: &usize| {
@@ -73,13 +85,17 @@ impl Machine<'_> {
             };
             let has_winner = step.joins_any && step.depends_on.iter().any(is_lasting_winner);
             let has_outdated_parent = step.depends_on.iter().any(|parent| outdated[*parent]);
-            outdated[number] = state.status == StepStatus::Compensated || (has_outdated_parent && !has_winner);
+            has_outdated_values[number] = has_outdated_parent && !has_winner;
+            outdated[number] = state.status == StepStatus::Compensated || has_outdated_values[number];
         }
-        outdated
+        (outdated, has_outdated_values)
     }
 
     /// Retries the call or undo of a step that needs a decision.
-    fn repeat(&mut self, step: usize) {
+    pub(super) fn repeat(&mut self, step: usize) {
+        if self.forward_decision(step, Action::Retry) {
+            return;
+        }
         let state = &mut self.state.steps[step];
         state.needs = None;
         if state.unclear_since.is_none() {
@@ -96,12 +112,21 @@ impl Machine<'_> {
         self.commands.push(Command::Repeat(JobKey { step, run, purpose }));
     }
 
-    /// Goes on without the call or undo of a step that needs a decision.
     pub(super) fn skipped(&mut self, step: usize) -> Result<()> {
-        let state = &mut self.state.steps[step];
-        if state.needs.take().is_none() {
+        if self.state.steps[step].needs.is_none() {
             return Err(Error::conflict("this step does not need a decision"));
         }
+        self.skip(step);
+        Ok(())
+    }
+
+    /// Goes on without the call or undo of a step that needs a decision.
+    pub(super) fn skip(&mut self, step: usize) {
+        if self.forward_decision(step, Action::Skip) {
+            return;
+        }
+        let state = &mut self.state.steps[step];
+        state.needs = None;
         let run = state.run;
         let purpose = if state.status == StepStatus::Running {
             Purpose::Call
@@ -116,6 +141,5 @@ impl Machine<'_> {
             // The undo is skipped, so the step's effect remains.
             (state.has_effect, state.unclear_since) = (false, None);
         }
-        Ok(())
     }
 }

@@ -21,7 +21,7 @@ const NOTHING: char = '\0';
 /// Longest parameters of a call, in bytes.
 const PARAMETERS_MAX: usize = 2 * 1024 * 1024;
 /// Most memory for the requests of the steps that start together, in bytes. They are stored in one transaction.
-const REQUESTS_MAX: usize = 64 * 1024 * 1024;
+pub(super) const REQUESTS_MAX: usize = 64 * 1024 * 1024;
 /// Most characters of a value that an error quotes.
 const QUOTED_MAX: usize = 100;
 /// A call is retried for at most this long, even if its service stays unavailable.
@@ -65,6 +65,8 @@ impl Machine<'_> {
         };
         let fires_at = match &step.kind {
             Kind::Call(work) => return self.call(number, work, &values),
+            Kind::ForEach(each) => return self.start_for_each(number, each, &values),
+            Kind::Workflow(child) => return self.start_workflow(number, child, &values),
             Kind::Wait(Time::After(duration)) => self.now + *duration,
             Kind::Wait(Time::At { at, .. }) => date("at", &self.line(number, "at", at, &values)?)?,
             Kind::Event { name, key, timeout } => {

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 use workflow_api::{WorkflowId, WorkflowStatus};
 use workflow_document::definition::Definition;
 
+use super::children::messages::ParentLink;
+use super::children::scope::Outer;
 use super::keys::Keys;
 pub(crate) use super::step_state::{StepState, WARNINGS_MAX};
 use super::steps::Steps;
@@ -33,6 +35,14 @@ pub(crate) struct State {
     /// Why it failed or was cancelled.
     pub(crate) reason: Option<String>,
     input: Input,
+    /// The step that started it, if it is an item or a child workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) parent: Option<Box<ParentLink>>,
+    #[serde(skip)]
+    pub(crate) outer: Outer,
+    /// Its result, while it is completed.
+    #[serde(default, skip_serializing_if = "Json::is_null")]
+    pub(crate) output: Json,
     /// When the event that triggered the workflow arrived.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
     pub(crate) triggered_at: Option<Timestamp>,
@@ -93,6 +103,9 @@ impl State {
                 json: input,
                 values: OnceCell::new(),
             },
+            parent: None,
+            outer: Outer::default(),
+            output: Json::Null,
             triggered_at: None,
             started_at: Timestamp::EPOCH,
             ended_at: None,
@@ -121,11 +134,19 @@ impl State {
 
     /// The values that expressions can read.
     pub(crate) fn values(&self, definition: &Definition) -> Values {
-        Values::object([
-            ("input", self.input.values()),
-            ("steps", self.steps.values(definition)),
-            ("workflow", Values::object([("id", Values::new(&self.id))])),
-        ])
+        let steps = self.steps.values(definition);
+        self.outer.around(&steps).unwrap_or_else(|| {
+            Values::object([
+                ("input", self.input.values()),
+                ("steps", steps),
+                ("workflow", Values::object([("id", Values::new(&self.id))])),
+            ])
+        })
+    }
+
+    /// Whether it is an item of a `for_each`. That is a part of its parent: its end is no event, and is not counted.
+    pub(crate) fn is_item(&self) -> bool {
+        self.parent.as_ref().is_some_and(|parent| parent.index.is_some())
     }
 
     /// The time from which events count for a step: the beginning of the workflow, unless a retry has set another.

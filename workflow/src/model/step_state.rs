@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use workflow_api::StepStatus;
 use workflow_document::definition::Step;
 
+use super::children::roster::Roster;
+
 /// Most warnings that are kept for one run of a step.
 pub(crate) const WARNINGS_MAX: usize = 5;
 
@@ -38,7 +40,7 @@ pub(crate) struct StepState {
     /// Since when a call may have taken effect although there was no clear answer.
     #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
     pub(crate) unclear_since: Option<Timestamp>,
-    /// The step has failed, and its call is repeated only to learn whether it took effect.
+    /// The step has failed, and its call is repeated only to learn whether it took effect, or it waits for its children to end.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) seeks_outcome: bool,
     /// The step's undo is in progress.
@@ -59,6 +61,9 @@ pub(crate) struct StepState {
     /// What its expressions and its service have warned of.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
+    /// Its items or its child workflow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) children: Option<Box<Roster>>,
 }
 
 impl StepState {

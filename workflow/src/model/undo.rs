@@ -29,8 +29,17 @@ impl Machine<'_> {
         }
     }
 
+    /// Whether a step has an effect, and a way to undo it.
+    pub(super) fn can_undo(&self, number: usize) -> bool {
+        let state = &self.state.steps[number];
+        state.has_effect && (state.children.is_some() || self.definition.steps[number].kind.compensation().is_some())
+    }
+
     /// Begins to undo a step.
     pub(super) fn undo(&mut self, number: usize) {
+        if self.state.steps[number].children.is_some() {
+            return self.undo_children(number);
+        }
         match self.undo_plan(number) {
             Ok(Some(plan)) => {
                 self.state.steps[number].is_undoing = true;
@@ -47,15 +56,13 @@ impl Machine<'_> {
 
     /// The call that undoes a step. None: there is nothing to undo.
     fn undo_plan(&mut self, number: usize) -> Result<Option<CallPlan>, StepError> {
-        let Some(Compensation { call, condition }) = self.definition.steps[number].kind.compensation() else {
+        let Some(Compensation { call, .. }) = self.definition.steps[number].kind.compensation() else {
             return Ok(None);
         };
-        let values = self.values().with("result", &self.state.steps[number].result);
-        if let Some(condition) = condition
-            && !self.evaluate(number, "compensate.condition", || condition.evaluate(&values))?
-        {
+        if !self.undo_condition_holds(number)? {
             return Ok(None);
         }
+        let values = self.values().with("result", &self.state.steps[number].result);
         let request = self.request(number, "compensate.", call, &values)?;
         let state = &self.state.steps[number];
         Ok(Some(CallPlan {
@@ -69,6 +76,16 @@ impl Machine<'_> {
             has_fixed_pause: call.has_fixed_pause,
             expires_at: self.now + UNDO_TIMEOUT,
         }))
+    }
+
+    /// True if there is no condition.
+    pub(super) fn undo_condition_holds(&mut self, number: usize) -> Result<bool, StepError> {
+        let compensation = self.definition.steps[number].kind.compensation();
+        let Some(condition) = compensation.and_then(|undo| undo.condition.as_ref()) else {
+            return Ok(true);
+        };
+        let values = self.values().with("result", &self.state.steps[number].result);
+        self.evaluate(number, "compensate.condition", || condition.evaluate(&values))
     }
 
     /// Applies the result of an undo.

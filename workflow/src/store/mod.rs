@@ -2,6 +2,7 @@
 
 pub(crate) mod approvals;
 pub(crate) mod chains;
+pub(crate) mod children;
 pub(crate) mod definitions;
 pub(crate) mod deletion;
 pub(crate) mod events;

@@ -12,6 +12,7 @@ use jobs::{NEVER, Priority};
 use serde::{Deserialize, Serialize};
 use workflow_api::{EventId, WorkflowId};
 
+use crate::model::children::messages::{Order, Report};
 use crate::model::event::{CallPlan, JobKey};
 use crate::model::start_request::StartPlan;
 
@@ -37,6 +38,24 @@ pub(crate) enum Task {
     /// Submits a notification to the distributor.
     #[serde(rename = "tell")]
     Notify(Json<NotifyTask>),
+    /// Gives a child an order of its parent.
+    Order(Json<OrderTask>),
+    /// Gives a parent a report of its child.
+    Report(Json<ReportTask>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct OrderTask {
+    /// The child.
+    pub(crate) workflow: WorkflowId,
+    pub(crate) order: Order,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReportTask {
+    /// The parent.
+    pub(crate) workflow: WorkflowId,
+    pub(crate) report: Report,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -101,9 +120,11 @@ impl Task {
     ) -> Result<(), DbError> {
         let (kind, body) = db::to_variant(self)?;
         let body = match self {
-            Self::Call(_) | Self::Start(_) | Self::Notify(_) => vault.seal_payload(body)?.into_column(),
+            Self::Call(_) | Self::Start(_) | Self::Notify(_) | Self::Report(_) => {
+                vault.seal_payload(body)?.into_column()
+            }
             // These hold only ids and names.
-            Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) => body,
+            Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) | Self::Order(_) => body,
         };
         let job = |lane, priority, expires_at: Timestamp| NewJob {
             id,
@@ -122,6 +143,7 @@ impl Task {
             Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) => {
                 queue::enqueue_again(tx, &job("wake", Priority::Normal, NEVER))
             }
+            Self::Order(_) | Self::Report(_) => queue::enqueue_again(tx, &job("children", Priority::Normal, NEVER)),
             Self::Start(_) => queue::enqueue_new(tx, &job("start", Priority::Normal, NEVER)).map(drop),
             Self::Notify(notify) => {
                 let lane = format!("tell/{}", notify.owner);

@@ -7,6 +7,7 @@
 mod approvals;
 mod chains;
 mod checks;
+mod children;
 mod customers;
 mod deletion;
 mod documents;

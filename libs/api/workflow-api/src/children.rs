@@ -4,7 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{StepId, WorkflowId};
-use crate::status::WorkflowStatus;
+use crate::status::{StatusFilter, WorkflowStatus};
+use crate::workflows::{LIMIT_DEFAULT, LIMIT_MAX};
 
 /// The step that started an item or a child workflow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +31,25 @@ pub struct ItemCounts {
     pub cancelled: usize,
     /// Those of `running` that a person has to retry or skip.
     pub needs_decision: usize,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct ItemsQuery {
+    // Text, so that the error for an unknown status can name the parameter and list the choices.
+    #[schemars(extend("enum" = ItemsQuery::statuses()))]
+    pub status: Option<String>,
+    #[schemars(range(min = 1, max = LIMIT_MAX), extend("default" = LIMIT_DEFAULT))]
+    pub limit: Option<i64>,
+    /// The `next` of the previous page.
+    pub after: Option<u16>,
+}
+
+impl ItemsQuery {
+    #[must_use]
+    pub fn statuses() -> Vec<&'static str> {
+        let filters = StatusFilter::all().filter(|filter| *filter != StatusFilter::Stuck);
+        filters.map(StatusFilter::name).collect()
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -18,6 +18,11 @@ use crate::status::DefinitionStatus;
 
 /// Most steps of a workflow.
 pub const STEPS_MAX: usize = 200;
+/// Most items of a `for_each`.
+pub const ITEMS_MAX: usize = 10_000;
+/// Items that run at the same time: the default and the most.
+pub const PARALLEL_DEFAULT: usize = 10;
+pub const PARALLEL_MAX: usize = 100;
 /// Longest description, version and step id, in characters.
 pub const DESCRIPTION_MAX: usize = 2_048;
 pub const VERSION_MAX: usize = 50;
@@ -72,6 +77,9 @@ pub struct Document {
     /// Steps without dependencies start at once, in parallel.
     #[schemars(length(min = 1, max = STEPS_MAX))]
     pub steps: Vec<Step>,
+    /// The workflow's result, with `${…}` filled in once all steps have ended.
+    #[serde(default)]
+    pub output: Json,
     /// Only in a request that starts the document.
     #[serde(default)]
     pub input: Json,
@@ -125,6 +133,10 @@ pub struct Step {
     pub event_wait: EventFields,
     #[serde(flatten)]
     pub human_task: HumanTaskFields,
+    #[serde(flatten)]
+    pub workflow: WorkflowFields,
+    #[serde(flatten)]
+    pub for_each: ForEachFields,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -205,6 +217,46 @@ pub struct HumanTaskFields {
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
+pub struct WorkflowFields {
+    /// The stored definition that a step of type `workflow` runs as its child.
+    #[schemars(length(max = NAME_MAX), pattern(NAME_PATTERN))]
+    pub workflow: Option<DefinitionId>,
+    /// The child's version; by default the newest active one.
+    pub version: Option<Version>,
+    /// The child's input.
+    #[serde(default)]
+    pub input: Json,
+    /// Of one attempt of a call, of the wait for an event or a decision, of a child workflow, or of an item with `steps`.
+    pub timeout: Option<TimeSpan>,
+    /// An expression. If it is false for the result, the step fails.
+    pub expect: Option<String>,
+}
+
+/// The fields that repeat a step of any type.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct ForEachFields {
+    /// Runs the step, or its `steps`, once for each item. Their expressions can read `item` and `index`.
+    pub for_each: Option<List>,
+    /// How many items run at the same time.
+    #[schemars(range(min = 1, max = PARALLEL_MAX), extend("default" = PARALLEL_DEFAULT))]
+    pub max_parallel: Option<usize>,
+    /// The steps that each item runs.
+    #[schemars(length(min = 1, max = STEPS_MAX))]
+    pub steps: Option<Vec<Step>>,
+    /// The result of each item. By default it is the step's result, or an object with those of `steps`.
+    #[serde(default)]
+    pub output: Json,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(inline)]
+pub enum List {
+    Expression(#[schemars(pattern(r"^\$\{"), example = &"${input.parcels}")] String),
+    Items(#[schemars(length(max = ITEMS_MAX))] Vec<Json>),
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
 pub struct Retry {
     /// The most attempts, including the first.
     #[schemars(range(min = 1, max = ATTEMPTS_MAX), extend("default" = ATTEMPTS_DEFAULT))]
@@ -234,6 +286,7 @@ named_enum! {
         Wait = "wait",
         EventWait = "event_wait",
         HumanTask = "human_task",
+        Workflow = "workflow",
     }
 }
 
@@ -246,6 +299,7 @@ impl StepType {
             Self::Wait => field_names::<WaitFields>(),
             Self::EventWait => field_names::<EventFields>(),
             Self::HumanTask => field_names::<HumanTaskFields>(),
+            Self::Workflow => field_names::<WorkflowFields>(),
         }
     }
 }

@@ -8,7 +8,7 @@ use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::children::Parent;
+use crate::children::{ItemCounts, Parent};
 use crate::document::Document;
 use crate::ids::{DefinitionId, LINE_PATTERN, NAME_PATTERN, StepId, WorkflowId};
 use crate::privacy::SearchKey;
@@ -103,6 +103,12 @@ pub struct Progress {
     pub estimated_completion: Option<Timestamp>,
     /// Why it failed or was cancelled.
     pub reason: Option<String>,
+    /// The step that started it, if it is an item or a child workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Parent>,
+    /// Its result once it has completed, if it has a parent or its document has `output`.
+    #[serde(default, skip_serializing_if = "Json::is_null")]
+    pub output: Json,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -131,6 +137,12 @@ pub struct StepProgress {
     /// Why a person has to retry or skip the step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub needs_decision: Option<String>,
+    /// The workflow that a step of type `workflow` has started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub child: Option<WorkflowId>,
+    /// The items of a `for_each` that has started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub items: Option<ItemCounts>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -144,9 +156,13 @@ pub struct Details {
     /// Probable mistakes in the document.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// For an item of a `for_each`, that of its parent.
     pub input: Json,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_subject: Option<String>,
+    /// The value of an item of a `for_each`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub item: Option<Json>,
     /// The latest entries, oldest first.
     pub log: Vec<LogEntry>,
 }

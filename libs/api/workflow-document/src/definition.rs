@@ -1,5 +1,6 @@
 //! Workflow documents in their parsed and checked form.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_common::Finding;
@@ -29,6 +30,10 @@ pub struct Definition {
     /// The templates of the keys by which a run is found. They read only `input`.
     pub business_key: Option<Template>,
     pub data_subject: Option<Template>,
+    /// The workflow's result.
+    pub output: Option<Template>,
+    /// Set if this is what each item of a `for_each` runs.
+    pub item: Option<Item>,
     /// Probable mistakes in the document.
     pub warnings: Vec<String>,
 }
@@ -72,6 +77,8 @@ impl Reference {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Referent {
     Service(ServiceName),
+    /// A version of a stored definition, or its newest active one.
+    Workflow(DefinitionId, Option<String>),
 }
 
 /// The event that starts a workflow, which becomes its input.
@@ -116,6 +123,37 @@ pub enum Kind {
         options: Vec<String>,
         timeout: Duration,
     },
+    ForEach(Box<ForEach>),
+    Workflow(Box<ChildWorkflow>),
+}
+
+/// Runs a workflow for each item of a list.
+#[derive(Debug)]
+pub struct ForEach {
+    pub list: Template,
+    pub max_parallel: usize,
+    /// What each item runs. It has the id and version of the whole document.
+    pub body: Arc<Definition>,
+}
+
+/// How the workflow of an item differs from others.
+#[derive(Debug)]
+pub struct Item {
+    /// If it does not hold, the item runs no step and has no result.
+    pub condition: Option<Condition>,
+    /// Whether it is a repeated step, whose result is the item's.
+    pub is_one_step: bool,
+}
+
+/// Runs a stored definition.
+#[derive(Debug)]
+pub struct ChildWorkflow {
+    pub id: DefinitionId,
+    /// By default the newest active one.
+    pub version: Option<String>,
+    pub input: Template,
+    /// The child fails after this long, or after the timeout of its document.
+    pub timeout: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -170,7 +208,7 @@ pub struct Compensation {
 }
 
 impl Kind {
-    /// Whether the step only waits: for a time, an event, a person or a polled condition.
+    /// Whether the step only waits: for a time, an event, a person, a polled condition or its children.
     pub fn is_wait(&self) -> bool {
         !matches!(self, Self::Call(work) if work.until.is_none())
     }

@@ -1,7 +1,7 @@
 //! The dependencies between the steps of a document.
 
 /// Steps without a dependency cycle, by index.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Graph {
     /// All steps, each after those that it depends on.
     pub(crate) sorted: Vec<usize>,
@@ -39,6 +39,14 @@ impl Graph {
             is_sorted[step] = true;
         }
         (graph, cycles)
+    }
+
+    /// One step alone.
+    pub(crate) fn single() -> Self {
+        Self {
+            sorted: vec![0],
+            ancestors: vec![vec![false]],
+        }
     }
 
     /// Whether `step` depends on `other`, directly or through other steps.

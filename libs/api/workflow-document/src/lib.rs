@@ -6,6 +6,7 @@
 //! - `inputs`: declared inputs, and the check of a start
 //! - [`Level`]: what a stored document means
 //! - `schema`: the JSON Schema for editors
+//! - `item`: the document of an item of a `for_each`
 //! - `size`: the limits of JSON
 
 #![allow(missing_docs, reason = "fields have the names that docs/workflows.md explains")]
@@ -13,6 +14,7 @@
 pub mod definition;
 mod graph;
 pub mod inputs;
+pub mod item;
 mod level;
 mod parse;
 mod read;

@@ -24,6 +24,8 @@ pub(super) enum Moment {
     Result,
     /// After all steps have ended, so any of them may be read.
     Undo,
+    /// When the workflow completes. `result` is not that of a step.
+    End,
 }
 
 /// The expressions in some fields of a step.
@@ -86,6 +88,7 @@ impl Expressions<'_> {
             ["input", ..] => return check_input(site, path, self.outline.has_trigger),
             ["steps", id, rest @ ..] => return self.check_step(site, all, id, rest),
             ["workflow", name, ..] => unknown_field("workflow", name, &["id"]),
+            ["result", ..] if self.moment == Moment::End => None,
             ["result", name, ..] if self.outline.types[self.step] == Some(StepType::HumanTask) => {
                 unknown_field("result", name, OF_DECISION)
             }
@@ -101,10 +104,27 @@ impl Expressions<'_> {
         let Outline { ids, types, graph, .. } = self.outline;
         let reject = |length: usize, issue: String| site.reject(&path[..length], issue);
         let Some(other) = ids.iter().position(|known| *known == id) else {
+            if let Some((outline, step)) = self.outline.outer {
+                let (fields, moment) = (self.fields, Moment::Start);
+                let outer = Expressions {
+                    fields,
+                    outline,
+                    step,
+                    moment,
+                };
+                return outer.check_step_from_item(site, path, id, rest);
+            }
             let (id, hint) = (quoted(id), suggestion(id, ids));
             return reject(2, format!("reads the step {id}, which does not exist{hint}"));
         };
         let misspelt = match (rest, types[other]) {
+            (["result" | "output", name, ..], _) if self.outline.has_items[other] => {
+                let issue = format!(
+                    "reads the field {} of the result of {id:?}, which is a list",
+                    quoted(name)
+                );
+                name.parse::<i64>().is_err().then_some((4, issue))
+            }
             (["result" | "output", name, ..], Some(StepType::HumanTask)) => {
                 unknown_field(&format!("steps.{id}.result"), name, OF_DECISION).map(|issue| (4, issue))
             }
@@ -118,7 +138,7 @@ impl Expressions<'_> {
         if let Some((length, issue)) = misspelt {
             return reject(length, issue);
         }
-        if self.moment == Moment::Undo || graph.depends(self.step, other) {
+        if matches!(self.moment, Moment::Undo | Moment::End) || graph.depends(self.step, other) {
             return;
         }
         if other == self.step {
@@ -134,6 +154,17 @@ impl Expressions<'_> {
         }
         let issue = format!("reads the step {id:?}, which may not have ended by then; add it to depends_on");
         site.warn(&path[..2], issue);
+    }
+
+    /// Checks a path that an item of this step reads. Items see the outer steps as they were when their `for_each` started.
+    fn check_step_from_item(&self, site: &Site<'_>, path: &[String], id: &str, rest: &[&str]) {
+        let other = self.outline.ids.iter().position(|known| *known == id);
+        let is_unseen = other.is_some_and(|other| !self.outline.graph.depends(self.step, other));
+        if is_unseen && self.outline.knows_ancestors(self.step) {
+            let issue = format!("reads the step {id:?}, but items see only the steps that their for_each depends on");
+            return site.reject(&path[..2], issue);
+        }
+        self.check_step(site, path, id, rest);
     }
 }
 

@@ -8,10 +8,11 @@
 //! - `findings`: collects errors and warnings
 //! - `names`: which fields exist, and which misspellings are rejected
 //! - `outline`: the ids, types and dependencies of all steps
-//! - `step`, `action`, `events`, `inputs`, `keys`: the parts of a document
+//! - `step`, `action`, `events`, `inputs`, `keys`, `children`: the parts of a document
 //! - `compile`: compiles expressions; `expressions`: checks what they read
 
 mod action;
+mod children;
 mod compile;
 mod events;
 mod expressions;
@@ -95,11 +96,14 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
         context.input.get_or_init(|| shape);
     }
     let step_fields = step_fields(&fields);
-    let outline = Outline::new(&fields, step_fields.as_deref().unwrap_or_default());
+    let mut outline = Outline::new(&fields, step_fields.as_deref().unwrap_or_default());
+    outline.definition = (id.clone().unwrap_or_default(), version.clone().unwrap_or_default());
     let steps = step_fields.and_then(|step_fields| {
+        children::check_step_count(&fields, &step_fields)?;
         let steps = step_fields.iter().enumerate();
         all(steps.map(|(number, fields)| step::parse(fields, &outline, number)))
     });
+    let output = children::output(&fields, &outline);
     let trigger = fields.object("trigger");
     let trigger = trigger.and_then(|trigger| trigger.as_ref().map(events::trigger).transpose());
     if fields.source() == Source::Inline {
@@ -119,6 +123,8 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
         inputs: Inputs::default(),
         references: Vec::new(),
         steps: steps?,
+        output: output?,
+        item: None,
         sorted: outline.graph.sorted,
         trigger: trigger?,
         business_key: business_key?,

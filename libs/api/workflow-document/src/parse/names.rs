@@ -2,7 +2,7 @@
 
 use api_common::nearest;
 use serde::de::DeserializeOwned;
-use workflow_api::document::{CommonFields, Document, StepType, field_names};
+use workflow_api::document::{CommonFields, Document, ForEachFields, StepType, field_names};
 
 use super::fields::{Fields, suggestion};
 use crate::definition::Source;
@@ -34,7 +34,16 @@ const DOCUMENT_GUARDS: &[&str] = &["dry_run", "status", "input", "inputs", "data
 const OF_REQUEST: &[&str] = &["input", "dry_run"];
 
 /// Fields that would hold a step back or undo it. On a type of step that does not have them, they are rejected.
-const HOLDS: &[&str] = &["expect", "until", "compensate", "event", "for", "at", "role"];
+const HOLDS: &[&str] = &[
+    "expect",
+    "until",
+    "compensate",
+    "event",
+    "for",
+    "at",
+    "role",
+    "workflow",
+];
 
 /// What other workflow languages call a field, and its name here.
 const SYNONYMS: &[(&str, &str)] = &[
@@ -169,7 +178,12 @@ fn check_top_level(fields: &Fields<'_>, name: &str, is_wrapped: bool) {
 /// The fields of steps of all types.
 fn step_names() -> Vec<&'static str> {
     let of_types = StepType::ALL.iter().flat_map(|step_type| step_type.fields());
-    field_names::<CommonFields>().iter().chain(of_types).copied().collect()
+    common_names().iter().chain(of_types).copied().collect()
+}
+
+/// The fields that a step of any type may have.
+fn common_names() -> Vec<&'static str> {
+    [field_names::<CommonFields>(), field_names::<ForEachFields>()].concat()
 }
 
 /// Whether a new step has an unknown field that stands for `field`.
@@ -181,17 +195,32 @@ pub(super) fn misspells(fields: &Fields<'_>, field: &str) -> bool {
     fields.source() != Source::Stored && unknown.any(|name| meant_field(name, &known) == Some(field))
 }
 
-/// Checks that a step has only the fields of its type, and returns the type. `None` if an error leaves it in doubt.
+/// Checks that a step has only the fields of its type, and returns the type. `None` if it has `steps`, or an error leaves it in doubt.
 pub(super) fn check_step(fields: &Fields<'_>) -> Option<StepType> {
     // Its missing id has been reported.
     fields.names().next()?;
+    if fields.get("for_each").is_none() && !misspells(fields, "for_each") {
+        if fields.get("steps").is_some() {
+            fields.invalid("steps", "has no effect without for_each");
+        }
+        for name in ["max_parallel", "output"]
+            .into_iter()
+            .filter(|name| fields.is_set(name))
+        {
+            fields.warn(name, "has no effect without for_each");
+        }
+    }
+    if fields.get("steps").is_some() || (fields.get("for_each").is_some() && misspells(fields, "steps")) {
+        check_group(fields);
+        return None;
+    }
     let has_type = fields.get("type").is_some();
     let step_type = fields.choice("type", StepType::ALL, StepType::name).ok();
     let Some(step_type) = step_type.filter(|_| has_type || !misspells(fields, "type")) else {
         check_names(fields, &step_names(), GUARDS);
         return None;
     };
-    let known = [field_names::<CommonFields>(), step_type.fields()].concat();
+    let known = [&common_names(), step_type.fields()].concat();
     let lacks_type = !has_type && !fields.is_set("service") && !fields.is_set("action");
     for name in fields
         .names()
@@ -215,6 +244,18 @@ pub(super) fn check_step(fields: &Fields<'_>) -> Option<StepType> {
         }
     }
     Some(step_type)
+}
+
+/// Checks a `for_each` with `steps`, which does nothing but run them.
+fn check_group(fields: &Fields<'_>) {
+    let known = [&common_names()[..], &["timeout"]].concat();
+    for name in fields.names().filter(|name| *name == "type" || !known.contains(name)) {
+        if !step_names().contains(&name) {
+            check_unknown(fields, name, &known, &[GUARDS, &["steps"]].concat());
+        } else if fields.is_set(name) {
+            fields.reject(name, "has no effect beside steps; give it to one of them");
+        }
+    }
 }
 
 /// Checks that a part of a step, or the trigger, has only the fields of `T`.

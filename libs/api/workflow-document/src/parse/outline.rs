@@ -5,6 +5,7 @@ use std::time::Duration;
 use expr::Json;
 use workflow_api::document::{STEP_ID_MAX, STEPS_MAX, StepType};
 
+use super::children::ITEM_NAMES;
 use super::fields::{Fields, quoted, suggestion};
 use super::findings::Result;
 use super::names::{check_step, misspells};
@@ -19,9 +20,12 @@ const CYCLE_SHOWN_MAX: usize = 10;
 pub(super) const TIMEOUT_DEFAULT: Duration = Duration::from_hours(30 * 24);
 
 /// What the parts of a document need to know about the whole.
+#[derive(Clone)]
 pub(super) struct Outline<'a> {
+    /// The id and version of the document.
+    pub(super) definition: (String, String),
     pub(super) ids: Vec<&'a str>,
-    /// `None` if an error about it has been recorded.
+    /// `None` if it has `steps`, or if an error about it has been recorded.
     pub(super) types: Vec<Option<StepType>>,
     pub(super) depends_on: Vec<Vec<usize>>,
     /// The steps whose dependencies have an error.
@@ -32,6 +36,10 @@ pub(super) struct Outline<'a> {
     pub(super) timeout: Duration,
     /// Whether an event starts the workflow, and is its input.
     pub(super) has_trigger: bool,
+    /// For each step, whether it has `for_each`.
+    pub(super) has_items: Vec<bool>,
+    /// For the steps of an item: the outline around them, and the index of their `for_each` in it.
+    pub(super) outer: Option<(&'a Outline<'a>, usize)>,
 }
 
 /// The fields of each step, with its id if it has one.
@@ -98,6 +106,9 @@ impl<'a> Outline<'a> {
             graph,
             timeout: document.duration("timeout").ok().flatten().unwrap_or(TIMEOUT_DEFAULT),
             has_trigger: document.get("trigger").is_some(),
+            has_items: steps.iter().map(|step| step.get("for_each").is_some()).collect(),
+            outer: None,
+            definition: Default::default(),
         }
     }
 
@@ -105,6 +116,46 @@ impl<'a> Outline<'a> {
     pub(super) fn knows_ancestors(&self, step: usize) -> bool {
         let affects = |other: &usize| *other == step || self.graph.depends(step, *other);
         !self.doubtful.iter().any(affects)
+    }
+
+    /// The outline of the `steps` in `fields`, which are those of the step `number` of `outer`.
+    pub(super) fn of_items(fields: &Fields<'a>, steps: &[Fields<'a>], outer: &'a Self, number: usize) -> Self {
+        let inner = Self::new(fields, steps);
+        for (step, id) in steps.iter().zip(&inner.ids) {
+            if !id.is_empty() && outer.ids.contains(id) {
+                step.invalid("id", format!("{id:?} is there twice, inside and outside this for_each"));
+            }
+        }
+        let mut names = outer.with_item_names().names;
+        names.extend(inner.ids.iter().map(|id| format!("steps.{id}")));
+        Self {
+            definition: outer.definition.clone(),
+            names,
+            timeout: fields.get("timeout").map_or(outer.timeout, |_| inner.timeout),
+            has_trigger: outer.has_trigger,
+            outer: Some((outer, number)),
+            ..inner
+        }
+    }
+
+    /// The outline of an item that runs only the step `number`.
+    pub(super) fn of_repeated_step(&'a self, number: usize) -> Self {
+        Self {
+            ids: vec![self.ids[number]],
+            types: vec![self.types[number]],
+            depends_on: vec![Vec::new()],
+            doubtful: Vec::new(),
+            graph: Graph::single(),
+            has_items: vec![false],
+            outer: Some((self, number)),
+            ..self.with_item_names()
+        }
+    }
+
+    pub(super) fn with_item_names(&self) -> Self {
+        let mut outline = self.clone();
+        outline.names.splice(1..1, ITEM_NAMES.map(str::to_owned));
+        outline
     }
 }
 

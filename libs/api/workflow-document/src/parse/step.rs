@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api_common::checks::{date, is_line};
-use expr::Json;
+use expr::{Condition, Json};
 use workflow_api::ServiceName;
 use workflow_api::document::{
     ATTEMPTS_DEFAULT, ATTEMPTS_MAX, Backoff, Compensate, Join, OPTION_MAX, OPTIONS_MAX, OnFailure, Retry, Role,
@@ -15,7 +15,7 @@ use super::fields::{Fields, quoted};
 use super::findings::{Reported, Result};
 use super::names::check_part;
 use super::outline::{Outline, TIMEOUT_DEFAULT};
-use super::{action, events};
+use super::{action, children, events};
 use crate::definition::{Call, CallStep, Compensation, Kind, Referent, Source, Step, Time, Until};
 
 /// The default timeout of one attempt.
@@ -39,22 +39,24 @@ pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -
         outline,
         number,
     };
-    let (step_type, depends_on) = (outline.types[number], outline.depends_on[number].clone());
-    let kind = match step_type {
-        Some(StepType::ServiceCall) => parser.call_step().map(|work| Kind::Call(Box::new(work))),
-        Some(StepType::Wait) => parser.time().map(Kind::Wait),
-        Some(StepType::EventWait) => parser.event(),
-        Some(StepType::HumanTask) => parser.human_task(),
-        None => Err(Reported),
+    let depends_on = outline.depends_on[number].clone();
+    let has_items = outline.has_items[number];
+    let kind = if has_items {
+        children::for_each(fields, outline, number)
+    } else {
+        parser.kind()
     };
     let join = fields.choice("join", Join::ALL, Join::name);
     if matches!(join, Ok(Join::Any)) && depends_on.len() < 2 && outline.knows_ancestors(number) {
         fields.warn("join", "has no effect with fewer than two steps in depends_on");
     }
-    let condition = parser.expressions(fields, Moment::Start).condition("condition");
-    let expect = match step_type {
-        Some(StepType::Wait) => Ok(None),
-        _ => parser.expressions(fields, Moment::Result).condition("expect"),
+    let (condition, expect) = if has_items {
+        (children::condition(fields, outline, number, false), Ok(None))
+    } else {
+        (
+            parser.expressions(fields, Moment::Start).condition("condition"),
+            parser.expect(),
+        )
     };
     let on_failure = fields.choice("on_failure", OnFailure::ALL, OnFailure::name);
     Ok(Step {
@@ -68,7 +70,44 @@ pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -
     })
 }
 
+/// Reads what a step with `for_each` does for each item. The other fields belong to the whole.
+pub(super) fn repeated(fields: &Fields<'_>, outline: &Outline<'_>) -> Result<Step> {
+    let parser = StepParser {
+        fields,
+        outline,
+        number: 0,
+    };
+    let (kind, expect) = (parser.kind(), parser.expect());
+    Ok(Step {
+        id: outline.ids[0].into(),
+        depends_on: Vec::new(),
+        joins_any: false,
+        condition: None,
+        kind: kind?,
+        expect: expect?,
+        may_fail: false,
+    })
+}
+
 impl<'a> StepParser<'a> {
+    fn kind(&self) -> Result<Kind> {
+        match self.outline.types[self.number] {
+            Some(StepType::ServiceCall) => self.call_step().map(|work| Kind::Call(Box::new(work))),
+            Some(StepType::Wait) => self.time().map(Kind::Wait),
+            Some(StepType::EventWait) => self.event(),
+            Some(StepType::HumanTask) => self.human_task(),
+            Some(StepType::Workflow) => children::workflow(&self.expressions(self.fields, Moment::Start)),
+            None => Err(Reported),
+        }
+    }
+
+    fn expect(&self) -> Result<Option<Condition>> {
+        match self.outline.types[self.number] {
+            Some(StepType::Wait) => Ok(None),
+            _ => self.expressions(self.fields, Moment::Result).condition("expect"),
+        }
+    }
+
     fn expressions<'b>(&'b self, fields: &'b Fields<'b>, moment: Moment) -> Expressions<'b>
     where
         'a: 'b,

@@ -26,6 +26,7 @@ fn of_type(step_type: StepType) -> Value {
         StepType::Wait => json!({ "for": "1s" }),
         StepType::EventWait => json!({ "event": "paid" }),
         StepType::HumanTask => json!({}),
+        StepType::Workflow => json!({ "workflow": "other" }),
     };
     merged(json!({ "id": "b", "type": step_type.name() }), fields)
 }
@@ -158,7 +159,10 @@ fn times_have_units() {
 #[test]
 fn a_value_of_the_wrong_type_names_step_and_field() {
     for &step_type in StepType::ALL {
-        let own = step_type.fields().iter().filter(|field| **field != "parameters");
+        let own = step_type
+            .fields()
+            .iter()
+            .filter(|field| !["parameters", "input"].contains(field));
         for field in own.chain(field_names::<CommonFields>().iter().filter(|field| **field != "id")) {
             let mut b = of_type(step_type);
             if matches!(*field, "every" | "within") {
@@ -195,6 +199,75 @@ fn each_field_of_another_type_of_step_is_rejected_or_warned_of() {
                 assert!(is_named && told.contains("no effect"), "{step_type:?} {field}: {told}");
             }
         }
+    }
+}
+
+#[test]
+fn a_for_each_is_checked_inside_and_out() {
+    let each = |extra: Value| merged(step("b", json!({ "for_each": "${input.list}" })), extra);
+    let group = |inner: Value| json!({ "id": "b", "for_each": [1], "steps": [inner] });
+    let many: Vec<Value> = (0..195).map(|number| step(&format!("s{number}"), json!({}))).collect();
+    for (b, field, why) in [
+        (
+            each(json!({ "for_each": "input.list" })),
+            "steps[1].for_each",
+            "expected a list",
+        ),
+        (
+            each(json!({ "for_each": vec![0; 10_001] })),
+            "steps[1].for_each",
+            "at most 10000",
+        ),
+        (
+            each(json!({ "for_each": "${item}" })),
+            "steps[1].for_each",
+            "no \"item\"",
+        ),
+        (each(json!({ "max_parallel": 0 })), "steps[1].max_parallel", "1 to 100"),
+        (
+            each(json!({ "parameters": "${steps.other.result}" })),
+            "steps[1].parameters",
+            "items see only",
+        ),
+        (
+            each(json!({ "output": "${itme}" })),
+            "steps[1].output",
+            "did you mean \"item\"",
+        ),
+        (
+            each(json!({ "steps": [step("c", json!({}))] })),
+            "steps[1].action",
+            "beside steps",
+        ),
+        (step("b", json!({ "foreach": [1] })), "steps[1].foreach", "\"for_each\""),
+        (
+            json!({ "id": "b", "steps": [step("c", json!({}))] }),
+            "steps[1].steps",
+            "without for_each",
+        ),
+        (group(step("a", json!({}))), "steps[1].steps[0].id", "twice"),
+        (
+            group(step("c", json!({ "depends_on": ["a"] }))),
+            "steps[1].steps[0].depends_on",
+            "no step",
+        ),
+        (
+            group(step("c", json!({ "for_each": [1] }))),
+            "steps[1].steps[0].for_each",
+            "type: workflow",
+        ),
+        (
+            json!({ "id": "b", "for_each": [1], "steps": many }),
+            "steps",
+            "201 steps",
+        ),
+    ] {
+        let (named, issue) = rejection(Definition::new(&around(b)));
+        assert!(named == field && issue.contains(why), "{named}: {issue}");
+    }
+    let reads = json!({ "parameters": ["${item.x}", "${index}", "${steps.ask.result.by}"], "condition": "index > 0" });
+    for b in [each(reads.clone()), group(step("c", reads))] {
+        assert_eq!(Definition::new(&around(b)).unwrap().warnings, [""; 0]);
     }
 }
 

@@ -1,0 +1,21 @@
+//! Steps that start workflows of their own: one for each item of a `for_each`, or one child workflow. Both are called children.
+//!
+//! A parent and its child never change in the same transaction. The parent sends [orders](messages::Order), the child sends
+//! [reports](messages::Report), and each is an event for its receiver. They may cross, and orders may overtake each other. So the
+//! parent numbers its orders with a *turn*: a child ignores an order of an earlier turn, and the parent a report of an earlier turn.
+//!
+//! ```text
+//! run ─ all have ended ──────────────────────────────→ completed ─ the parent compensates → undo → compensated
+//!     └ one fails, or the step is cancelled → cancel → undo → failed | cancelled
+//! ```
+//!
+//! - `messages`: what the two exchange; `roster`: what a step knows of its children; `scope`: what items know of their parent
+//! - `parent`, `child`: the rules of each side
+
+mod child;
+pub(crate) mod messages;
+mod parent;
+#[cfg(test)]
+mod random;
+pub(crate) mod roster;
+pub(crate) mod scope;

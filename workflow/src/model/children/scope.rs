@@ -1,0 +1,62 @@
+//! What the items of a `for_each` can read of their parent. It is taken once, when the step starts.
+
+use expr::{Json, Values};
+use serde::{Deserialize, Serialize};
+use workflow_api::{StepId, WorkflowId};
+use workflow_document::size::memory_bytes;
+
+use crate::model::step_state::StepState;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Scope {
+    pub(crate) list: Vec<Json>,
+    pub(crate) input: Json,
+    /// The steps that had ended.
+    pub(super) steps: Vec<(StepId, StepState)>,
+}
+
+impl Scope {
+    /// The values that all items share. `workflow.id` is the parent's, so a step reads the same with and without `for_each`.
+    pub(crate) fn values(&self, parent: &WorkflowId) -> Values {
+        let steps = self.steps.iter().map(|(id, step)| (id.as_str(), step.values()));
+        Values::object([
+            ("input", Values::from_json(&self.input)),
+            ("steps", Values::object(steps)),
+            ("workflow", Values::object([("id", Values::new(parent))])),
+        ])
+    }
+
+    /// The values of one item, given the [shared ones](Self::values).
+    pub(crate) fn outer(&self, shared: &Values, index: usize) -> Outer {
+        let item = Values::from_json(&self.list[index]);
+        Outer(Some(shared.with_values("item", item).with("index", &index)))
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let results = self.steps.iter().map(|(_, step)| &step.result);
+        self.list
+            .iter()
+            .chain(results)
+            .chain([&self.input])
+            .map(memory_bytes)
+            .sum()
+    }
+}
+
+/// The values that surround an item. The engine attaches them when it loads one; they are no part of its stored state.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Outer(Option<Values>);
+
+impl Outer {
+    /// All values of an item whose own steps are `steps`. `None` for a workflow that is no item.
+    pub(crate) fn around(&self, steps: &Values) -> Option<Values> {
+        let outer = self.0.as_ref()?;
+        Some(outer.with_values("steps", outer.field("steps").merged(steps)))
+    }
+}
+
+impl PartialEq for Outer {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}

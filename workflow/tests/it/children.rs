@@ -1,0 +1,232 @@
+//! `for_each` and child workflows.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use service::testing::eventually;
+use workflow_api::WorkflowStatus::{Cancelled, Completed, Failed, Running};
+use workflow_api::children::{ItemList, ItemSummary};
+use workflow_api::{StepStatus, WorkflowId};
+
+use super::program::Workflows;
+use super::shop::{Answer, Shop};
+
+async fn items(workflows: &Workflows, id: &str, step: &str, query: &str) -> ItemList {
+    workflows
+        .get(&format!("/workflows/{id}/steps/{step}/items?{query}"))
+        .await
+}
+
+/// Waits until the step `step` of a workflow runs. Only for steps that cannot end by themselves.
+async fn wait_for_step(workflows: &Workflows, id: &str, step: &str) {
+    eventually("the step runs", async || {
+        (workflows.details(id).await.steps[step].status == StepStatus::Running).then_some(())
+    })
+    .await;
+}
+
+async fn decide(workflows: &Workflows, id: &str, step: &str, decision: &str) {
+    wait_for_step(workflows, id, step).await;
+    let path = format!("/workflows/{id}/steps/{step}/decide");
+    let (status, answer) = workflows
+        .call(Method::POST, &path, json!({ "decision": decision }))
+        .await;
+    assert_eq!(status, 200, "{answer}");
+}
+
+fn bodies(shop: &Shop, path: &str) -> Vec<Value> {
+    shop.requests(path).into_iter().map(|request| request.body).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn items_read_their_surroundings_keep_their_order_and_are_stored_encrypted() {
+    let (shop, keys) = (Shop::start().await, tempfile::tempdir().unwrap());
+    let key = format!("--secrets-key-file={}", keys.path().join("key").display());
+    let mut workflows = Workflows::start_with(&shop, &["--encrypt-payloads", &key]).await;
+    shop.answer("quote", [Answer::Done(json!({ "price": 7 }))]);
+    let steps = json!([
+        { "id": "quote", "service": "shop", "action": "quote" },
+        { "id": "parcels", "depends_on": ["quote"], "for_each": "${input.parcels}", "max_parallel": 2, "condition": "item.kg > 0",
+          "output": "${item.to} ${steps.approve.status}", "steps": [
+            { "id": "approve", "type": "human_task", "condition": "item.kg > input.limit" },
+            { "id": "fly", "service": "shop", "action": "fly/${index}",
+              "parameters": ["${item.kg}", "${steps.quote.result.price}", "${workflow.id}"] }] },
+        { "id": "none", "for_each": [], "service": "shop", "action": "never" },
+    ]);
+    let parcels = [9, 1, 0, 2].map(|kg| json!({ "kg": kg, "to": format!("MARKER{kg}") }));
+    let input = json!({ "limit": 5, "parcels": parcels });
+    let id = workflows.begin(steps, input.clone()).await;
+    eventually("the others have passed the heavy one", async || {
+        let counts = workflows.details(&id).await.steps["parcels"].items?;
+        ((counts.total, counts.completed, counts.running) == (4, 3, 1)).then_some(())
+    })
+    .await;
+    workflows.kill().await;
+    workflows.start_again().await;
+
+    let heavy = items(&workflows, &id, "parcels", "status=running")
+        .await
+        .items
+        .remove(0);
+    let details = workflows.details(&heavy.workflow_id).await;
+    assert_eq!(
+        (details.input.to_value(), details.item.unwrap().to_value()),
+        (input, parcels[0].clone())
+    );
+    let parent = details.workflow.parent.unwrap();
+    assert_eq!((&parent.workflow_id, parent.index), (&id, Some(0)));
+    assert_eq!(details.document.to_value()["steps"][1]["id"], "fly");
+    decide(&workflows, &heavy.workflow_id, "approve", "approve").await;
+
+    let status = workflows.wait(&id, Completed).await;
+    let results = json!(["MARKER9 completed", "MARKER1 skipped", null, "MARKER2 skipped"]);
+    assert_eq!(status.steps["parcels"].result.to_value(), results);
+    assert_eq!(status.steps["none"].result.to_value(), json!([]));
+    assert_eq!(
+        (bodies(&shop, "fly/3"), bodies(&shop, "fly/2")),
+        (vec![json!([2, 7, id])], vec![])
+    );
+    assert_eq!(shop.done().len(), 4, "each call has a key of its own");
+    assert!(!workflows.stores("MARKER"));
+
+    let page = items(&workflows, &id, "parcels", "after=0&limit=2").await;
+    let indexes: Vec<usize> = page.items.iter().map(|item| item.index).collect();
+    assert_eq!((indexes, page.next), (vec![1, 2], Some(2)));
+    for (path, status) in [("quote/items", 404), ("parcels/items?status=stuck", 400)] {
+        let path = format!("/workflows/{id}/steps/{path}");
+        assert_eq!(workflows.call(Method::GET, &path, Value::Null).await.0, status);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_item_undoes_the_others_and_a_retry_repeats_only_what_was_undone() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    shop.answer("book/c", [Answer::Status(422)]);
+    shop.answer("release", [Answer::Status(403)]);
+    let steps = json!([{ "id": "all", "for_each": ["a", "b", "c", "d"], "max_parallel": 1, "steps": [
+        { "id": "mail", "service": "shop", "action": "mail", "parameters": "${item}" },
+        { "id": "book", "depends_on": ["mail"], "service": "shop", "action": "book/${item}",
+          "compensate": { "action": "release", "parameters": "${item}" } }] }]);
+    let id = workflows.begin(steps, json!({})).await;
+
+    workflows.wait_for_need(&id).await;
+    let needs = workflows.details(&id).await.steps["all"]
+        .needs_decision
+        .clone()
+        .unwrap();
+    assert!(
+        needs.starts_with("item 1 (workflow ") && needs.contains("403"),
+        "{needs}"
+    );
+    assert_eq!(
+        items(&workflows, &id, "all", "status=needs_decision").await.items[0].index,
+        1
+    );
+    assert_eq!(workflows.post(&format!("/workflows/{id}/steps/all/retry")).await.0, 200);
+    workflows.wait_for_failure(&id, "item 2 (workflow ").await;
+    assert_eq!(bodies(&shop, "release"), ["b", "b", "a"]);
+
+    let ended = items(&workflows, &id, "all", "").await.items;
+    assert_eq!(
+        ended.iter().map(|item| item.status).collect::<Vec<_>>(),
+        [Cancelled, Cancelled, Failed]
+    );
+    let ItemSummary {
+        workflow_id, reason, ..
+    } = &ended[2];
+    assert!(reason.as_ref().unwrap().contains("422"), "{reason:?}");
+    let (status, answer) = workflows.post(&format!("/workflows/{workflow_id}/retry")).await;
+    assert!(status == 409 && answer.to_string().contains(id.as_str()), "{answer}");
+
+    assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
+    workflows.wait(&id, Completed).await;
+    assert_eq!(bodies(&shop, "mail"), ["a", "b", "c", "d"]);
+    assert_eq!(
+        ["a", "c", "d"].map(|item| shop.requests(&format!("book/{item}")).len()),
+        [2, 2, 1]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_continue_the_other_items_go_on() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    shop.answer("book/1", [Answer::Status(422)]);
+    shop.answer("book/2", [Answer::Done(json!("two"))]);
+    let steps = json!([
+        { "id": "book", "for_each": "${[1, 2]}", "max_parallel": 1, "on_failure": "continue", "service": "shop", "action": "book/${item}" },
+        { "id": "tell", "depends_on": ["book"], "service": "shop", "action": "tell", "parameters": "${steps.book.result}" }]);
+    let id = workflows.begin(steps, json!({})).await;
+    let error = workflows.wait(&id, Completed).await.steps["book"]
+        .error
+        .clone()
+        .unwrap();
+    assert!(error.starts_with("1 of 2 items failed; first item 0 "), "{error}");
+    assert_eq!(bodies(&shop, "tell"), [json!([null, "two"])]);
+}
+
+async fn child_of(workflows: &Workflows, id: &str, step: &str) -> WorkflowId {
+    eventually("the child exists", async || {
+        workflows.details(id).await.steps[step].child.clone()
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn children_are_cancelled_and_undone_with_their_parent() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    let billing = json!({ "id": "billing", "output": "${input.amount * 2}", "steps": [
+        { "id": "charge", "service": "shop", "action": "charge", "compensate": { "action": "refund", "parameters": "${input.amount}" } },
+        { "id": "sign", "depends_on": ["charge"], "type": "human_task", "condition": "input.amount > 5" }] });
+    workflows.define(billing).await;
+    let steps = json!([
+        { "id": "small", "for_each": [1, 2], "type": "workflow", "workflow": "billing", "input": { "amount": "${item}" } },
+        { "id": "large", "depends_on": ["small"], "type": "workflow", "workflow": "billing", "version": 1,
+          "input": { "amount": "${steps.small.result|sum}" } }]);
+    let id = workflows.begin(steps, json!({})).await;
+    let child = child_of(&workflows, &id, "large").await;
+    wait_for_step(&workflows, &child, "sign").await;
+    workflows.wait(&id, Running).await;
+    assert_eq!(workflows.post(&format!("/workflows/{id}/cancel")).await.0, 200);
+
+    let status = workflows.wait(&id, Cancelled).await;
+    let statuses = ["small", "large"].map(|step| status.steps[step].status);
+    assert_eq!(statuses, [StepStatus::Compensated, StepStatus::Cancelled]);
+    assert_eq!(bodies(&shop, "refund"), [6, 2, 1]);
+    assert_eq!(workflows.details(&child).await.workflow.status, Cancelled);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_that_cannot_have_its_children_says_why() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    let child = |name: &str| json!({ "id": "a", "type": "workflow", "workflow": name, "timeout": "200ms" });
+    let each = |list: &str| json!({ "id": "a", "for_each": list, "type": "wait", "for": "1d" });
+    workflows
+        .define(json!({ "id": "slow", "steps": [{ "id": "a", "type": "wait", "for": "1d" }] }))
+        .await;
+    workflows
+        .define(json!({ "id": "again", "steps": [{ "id": "a", "type": "workflow", "workflow": "again" }] }))
+        .await;
+    for (step, why) in [
+        (each("${input.missing}"), "its for_each: null; expected a list"),
+        (each("${range(10001)}"), "10001 items; expected at most 10000"),
+        (child("absent"), "no active version of a workflow \"absent\""),
+        (child("slow"), "longer than its timeout"),
+        (
+            json!({ "id": "a", "type": "workflow", "workflow": "again" }),
+            "the chain is too long",
+        ),
+    ] {
+        let started = workflows.start_workflow(json!({ "id": "test", "steps": [step] })).await;
+        assert_eq!(started.warnings.concat().contains(why), why.contains("absent"));
+        workflows.wait_for_failure(&started.workflow_id, why).await;
+    }
+    let many =
+        (0..6).map(|number| json!({ "id": format!("s{number}"), "for_each": "${range(10000)}", "type": "human_task" }));
+    let id = workflows.begin(many.collect(), json!({})).await;
+    workflows
+        .wait_for_failure(&id, "more than 50000 items and child workflows")
+        .await;
+}
