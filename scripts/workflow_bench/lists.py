@@ -2,6 +2,7 @@
 
 import statistics
 import time
+from urllib.parse import quote
 
 from . import cost
 from .service import Service
@@ -12,7 +13,7 @@ ITEMS = 1_000
 OLD_ID = "00100002-0000-7000-8000-000000000000"
 
 
-def paths(parent: str, running: str) -> list[str]:
+def paths(parent: str, running: str, approval: str) -> list[str]:
     filters = [
         "limit=1000",
         f"after={OLD_ID}",
@@ -32,7 +33,7 @@ def paths(parent: str, running: str) -> list[str]:
         *(f"workflows?{query}" for query in filters),
         "workflows/slow",
         "workflows/approvals",
-        f"workflows/approvals?after={OLD_ID}",
+        f"workflows/approvals?after={approval}",
         "workflows/metrics/performance",
         f"workflows/{parent}/steps/each/items",
         f"workflows/{parent}/steps/each/items?status=failed",
@@ -47,12 +48,13 @@ def measure(service: Service, runs: int, rounds: int) -> None:
     parent = service.start("each", cost.parcels(ITEMS))
     service.wait_for_completion(parent)
     running = service.start("flow-1", {"course": "event", "order": "order"})
+    approval = quote(service.call("workflows/approvals?limit=1")["next"])
     print(f"| GET, with {runs:,} runs | median ms | longest | KiB |\n|---|---|---|---|")
-    for path in paths(parent, running):
+    for path in paths(parent, running, approval):
         times, size = [], 0
         for _ in range(rounds):
             begun = time.monotonic()
             size = len(service.request(path))
             times.append((time.monotonic() - begun) * 1_000)
-        shown = path.replace(parent, "ID").replace(running, "ID").replace(OLD_ID, "ID")
+        shown = path.replace(approval, "NEXT").replace(parent, "ID").replace(running, "ID").replace(OLD_ID, "ID")
         print(f"| `{shown}` | {statistics.median(times):.1f} | {max(times):.1f} | {size / 1_024:.1f} |", flush=True)

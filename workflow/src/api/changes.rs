@@ -13,10 +13,10 @@ use workflow_api::workflows::{Cancellation, Changed, Decision, REASON_MAX};
 use workflow_api::{StepId, WorkflowId, WorkflowStatus};
 
 use super::app::{App, AppState, JsonResult, actor, no_workflow, reject_ignored_limits};
-use super::workflows::load;
 use crate::engine::chains;
 use crate::engine::transition::LockedWorkflow;
 use crate::model::event::Event;
+use crate::store;
 use workflow_document::definition::{Definition, Kind};
 use workflow_document::size::{INPUT_MAX, check_size};
 
@@ -105,7 +105,8 @@ pub(super) async fn decide(
     let found = app.read({
         let id = id.clone();
         move |engine, tx| {
-            let (_, definition) = load(engine, tx, &owner, &id)?;
+            let hash = store::workflows::document_hash(tx, &owner, &id)?.ok_or_else(|| no_workflow(&id))?;
+            let definition = engine.definition(tx, &hash)?;
             let found =
                 step_index(&definition, &step).map(|step| (step, right_to_decide(&definition.steps[step].kind)));
             // The staff makes all workflows. A customer learns nothing about them but the tasks that are meant for customers.

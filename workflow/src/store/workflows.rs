@@ -208,6 +208,16 @@ pub(crate) fn find(
     found.map(|row| row.open(tx, vault, None)).transpose()
 }
 
+/// Finds a workflow's document without reading its state.
+pub(crate) fn document_hash(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    id: &WorkflowId,
+) -> Result<Option<String>, DbError> {
+    let sql = "SELECT document_hash FROM workflows WHERE id = $1 AND owner = $2";
+    tx.query_opt(sql, params![id, owner])
+}
+
 pub(crate) fn find_by_key(
     tx: &mut dyn Transaction,
     owner: &TenantId,
