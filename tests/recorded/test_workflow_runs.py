@@ -46,6 +46,8 @@ def test_calls(s: Scenario) -> None:
     s.sent()
     s.get(f"{path}/status")
     s.get(path)
+    for step in ("order", "empty", "poll", "pause", "nothing"):
+        s.get(f"{path}/steps/{step}")
     s.stored()
     for action in (
         "cancel",

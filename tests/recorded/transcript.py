@@ -16,7 +16,7 @@ NUMBERED = {
 RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 UNIX_TIME = re.compile(r"(?<![\w.])\d{10}(\d{3})?(?!\w)")
 DURATION = re.compile(
-    r'((?:response_time_ms|total_latency_ms|completion_time_ms|(?:running|usual|median|p95)_sec|sec_ago)"?[:=])-?\d+([.e][-\de]+)?'
+    r'((?:duration_ms|response_time_ms|total_latency_ms|completion_time_ms|(?:running|usual|median|p95)_sec|sec_ago)"?[:=])-?\d+([.e][-\de]+)?'
 )
 STEP_SEC = 300
 # A time this long before a step still counts as that step. The rest of the step is the longest duration of a scenario.

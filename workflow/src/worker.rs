@@ -3,7 +3,7 @@
 //! Every transaction locks the workflow before the job, to avoid deadlocks.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clock::{Clock, Timestamp};
 use db::{DbError, Transaction};
@@ -11,6 +11,7 @@ use expr::Json;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use jobs::queue::{self, settle, settle_with_lane};
 use jobs::{Job, LaneHealth, Next, Outcome, SettleError, Settled, TaskHandler};
+use outbound::Reply;
 use workflow_api::WorkflowId;
 
 use crate::callbacks::CallbackTokens;
@@ -20,7 +21,8 @@ use crate::engine::transition::LockedWorkflow;
 use crate::engine::{Engine, start};
 use crate::model::attempt::{AttemptResult, History, KEY_LIFETIME, NextAttempt, decide};
 use crate::model::children::messages::ChildEvent;
-use crate::model::event::{Event, Purpose};
+use crate::model::event::{CallPlan, Event, Purpose};
+use crate::model::history::{AttemptRecord, shown_request, shown_response};
 use crate::model::services::{DISTRIBUTOR, WORKFLOW};
 use crate::store;
 use crate::store::queue::{CallTask, NotifyTask, Task};
@@ -39,17 +41,44 @@ pub(crate) struct Worker {
     pub(crate) clock: Clock,
 }
 
-/// The result of a request, and the warnings in its response.
+/// How a request went.
 #[derive(Debug)]
 pub(crate) struct Attempt {
     result: AttemptResult,
-    warnings: Vec<String>,
+    reply: Option<Reply>,
+    /// When a step's request began, and how long it took.
+    timing: Option<(Timestamp, Duration)>,
 }
 
 impl From<AttemptResult> for Attempt {
     fn from(result: AttemptResult) -> Self {
-        let warnings = Vec::new();
-        Self { result, warnings }
+        Self {
+            result,
+            reply: None,
+            timing: None,
+        }
+    }
+}
+
+impl Attempt {
+    /// What is kept of it, unless no attempt was made. `is_last`: the call ends with it.
+    fn record(&self, job: &Job, plan: &CallPlan, is_last: bool) -> Option<AttemptRecord> {
+        let (started_at, took) = self.timing.filter(|_| self.result != AttemptResult::Expired)?;
+        let has_result = matches!(&self.result, AttemptResult::Done(result) if !result.is_null());
+        let gave_result = has_result && is_last && !matches!(plan.job.purpose, Purpose::Undo(_));
+        let response = self.reply.as_ref().map(|reply| {
+            let text = (!gave_result).then(|| responses::readable(reply));
+            shown_response(reply.status.as_u16(), &text.unwrap_or_default())
+        });
+        Some(AttemptRecord {
+            job: plan.job,
+            started_at,
+            duration_ms: took.as_millis().try_into().unwrap_or(u64::MAX),
+            request: shown_request(&plan.request, plan.job.idempotency_key(&job.id, job.run)),
+            response,
+            gave_result,
+            error: self.result.error().map(str::to_owned),
+        })
     }
 }
 
@@ -60,7 +89,12 @@ impl TaskHandler for Worker {
 
     async fn attempt(&self, job: &Job, task: &Task) -> Option<Attempt> {
         match task {
-            Task::Call(call) => Some(self.call(job, call).await.unwrap_or_else(Attempt::from)),
+            Task::Call(call) => {
+                let (started_at, begun) = (self.clock.timestamp(), Instant::now());
+                let attempt = self.call(job, call).await.unwrap_or_else(Attempt::from);
+                let timing = Some((started_at, begun.elapsed()));
+                Some(Attempt { timing, ..attempt })
+            }
             Task::Notify(notify) => Some(self.notify(job, notify).await.into()),
             Task::Timer(_)
             | Task::Deadline(_)
@@ -162,13 +196,19 @@ impl Worker {
     async fn call(&self, job: &Job, call: &CallTask) -> Result<Attempt, AttemptResult> {
         let (purpose, request) = (call.plan.job.purpose, &call.plan.request);
         let is_key_expired = |since: Timestamp| since + KEY_LIFETIME <= self.clock.timestamp();
-        let key = match purpose {
-            // Each poll has its own idempotency key, so that it gets a fresh response.
-            Purpose::Poll => format!("{}{}", job.id, job.run),
-            _ if job.interrupted_at().is_some_and(is_key_expired) => return Err(AttemptResult::Expired),
-            _ => job.id.clone(),
-        };
+        if purpose != Purpose::Poll && job.interrupted_at().is_some_and(is_key_expired) {
+            return Err(AttemptResult::Expired);
+        }
+        let key = call.plan.job.idempotency_key(&job.id, job.run);
         let mut headers = HeaderMap::new();
+        for (name, value) in &request.headers {
+            let header = HeaderName::try_from(name)
+                .ok()
+                .zip(HeaderValue::from_bytes(value.as_bytes()).ok());
+            let (name, value) =
+                header.ok_or_else(|| AttemptResult::Rejected(format!("the header {name:?} is invalid")))?;
+            headers.insert(name, value);
+        }
         if request.calls_back {
             headers.insert(CALLBACK, self.callback_url(job, call).await?);
         }
@@ -189,8 +229,10 @@ impl Worker {
         } else {
             classify(&reply, purpose)
         };
-        let warnings = responses::warnings(&reply, &request.service, purpose);
-        Ok(Attempt { result, warnings })
+        Ok(Attempt {
+            reply: Some(reply),
+            ..result.into()
+        })
     }
 
     /// The URL at which a service reports the result of a call.
@@ -244,18 +286,25 @@ impl Worker {
             interrupted_at: job.interrupted_at(),
         };
         let decision = decide(&workflow.definition, state, &call.plan, history, result, now);
+        let record = attempt.record(job, &call.plan, decision.next == NextAttempt::None);
         let outcome = self.seal_error(call_outcome(decision.next))?;
         let settled = settle_with_lane(tx, job, &outcome, lane_health(result), now)?;
+        if let Some(record) = record {
+            let is_first = job.run == 1 && key.run == 1 && !matches!(key.purpose, Purpose::Undo(_));
+            store::attempts::append(tx, &self.engine.vault, &call.workflow, &record, is_first)?;
+        }
         if let Some(at) = decision.expires_at {
             queue::set_expiry(tx, &job.id, at)?;
         }
         // A poll gets the same warnings each time, and must not rewrite the workflow for them.
         let (mut events, step) = (decision.events, &state.steps[key.step]);
+        let warnings = |reply| responses::warnings(reply, &call.plan.request.service, key.purpose);
         let unseen = attempt
-            .warnings
+            .reply
             .iter()
+            .flat_map(warnings)
             .filter(|text| step.run == key.run && step.takes_warning(text));
-        events.extend(unseen.map(|text| Event::StepWarned(key.step, text.clone())));
+        events.extend(unseen.map(|text| Event::StepWarned(key.step, text)));
         if events.is_empty() {
             return Ok((settled, Next::default()));
         }

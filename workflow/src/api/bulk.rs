@@ -98,7 +98,7 @@ pub(super) async fn status(
         let owner = owner.clone();
         app.read(move |engine, tx| {
             let (row, definition) = load(engine, tx, &owner, &id)?;
-            progress(tx, &row, &definition).map(ItemResult::Status)
+            progress(engine, tx, &row, &definition).map(ItemResult::Status)
         })
     })
     .await

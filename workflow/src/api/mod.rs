@@ -16,6 +16,7 @@ mod paging;
 mod routes;
 mod services;
 mod statistics;
+mod steps;
 mod webhooks;
 mod workflows;
 

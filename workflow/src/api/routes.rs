@@ -13,7 +13,7 @@ use workflow_api::workflows::{Cancellation, IdempotencyKey, StartBody, Started};
 use super::app::App;
 use super::{
     approvals, bulk, callbacks, changes, checks, definitions, deletion, events, export, items, services, statistics,
-    webhooks, workflows,
+    steps, webhooks, workflows,
 };
 
 const OPENAPI: &str = include_str!("../../../docs/workflow-openapi.json");
@@ -88,6 +88,9 @@ fn workflow_routes() -> Table {
         of_workflow(post("/workflows/{id}/retry", Operate, changes::retry))
             .doc("retryWorkflow", "Run failed and undone steps again")
             .errors(&[409]),
+        of_workflow(get("/workflows/{id}/steps/{step}", View, steps::details))
+            .doc("getStep", "Get a step with its request, responses and attempts")
+            .example("step", "order"),
         of_step(post("/workflows/{id}/steps/{step}/retry", Operate, changes::retry_step))
             .doc("retryStep", "Retry a step that needs a decision"),
         of_step(post("/workflows/{id}/steps/{step}/skip", Operate, changes::skip_step))

@@ -13,6 +13,7 @@ use http::{HeaderMap, StatusCode};
 use service::auth::Principal;
 use service::http::{ApiError, Json, Path, Query, Warnings};
 use uuid::Uuid;
+use workflow_api::attempts::RetryProgress;
 use workflow_api::checks::{DryRunQuery, StartOutcome};
 use workflow_api::document::field_names;
 use workflow_api::workflows::{
@@ -24,6 +25,7 @@ use workflow_api::{StatusFilter, StepId, StepStatus, WorkflowId, WorkflowStatus}
 use super::app::{App, AppState, JsonResult, Owner, actor, no_workflow, reject_ignored_limits};
 use super::document_body::DocumentBody;
 use super::paging::{QUOTED_MAX, page_size};
+use crate::engine::attempts::Calls;
 use crate::engine::{self, Engine};
 use crate::model::keys::optional_key;
 use crate::model::start_request::{StartRequest, Target};
@@ -155,9 +157,10 @@ pub(super) async fn status(
 ) -> JsonResult<StatusResponse> {
     app.read(move |engine, tx| {
         let (row, definition) = load(engine, tx, &owner, &id)?;
+        let workflow = progress(engine, tx, &row, &definition)?;
         Ok(Json(StatusResponse {
-            workflow: progress(tx, &row, &definition)?,
-            steps: steps(&definition, row.state.steps),
+            steps: steps(&definition, row.state.steps, &workflow.retries),
+            workflow,
         }))
     })
     .await
@@ -176,13 +179,14 @@ pub(super) fn read_details(
     id: &WorkflowId,
 ) -> Result<Details> {
     let (row, definition) = load(engine, tx, owner, id)?;
+    let workflow = progress(engine, tx, &row, &definition)?;
     let (input, item) = engine.input_and_item(tx, &row.state)?;
     Ok(Details {
-        workflow: progress(tx, &row, &definition)?,
         input,
         item,
         document: engine.document(tx, &row)?,
-        steps: steps(&definition, row.state.steps),
+        steps: steps(&definition, row.state.steps, &workflow.retries),
+        workflow,
         warnings: definition.warnings.clone(),
         data_subject: row.state.keys.data_subject,
         log: store::workflows::log(tx, &engine.vault, id)?,
@@ -201,7 +205,12 @@ pub(super) fn load(
     Ok((row, definition))
 }
 
-pub(super) fn progress(tx: &mut dyn Transaction, row: &WorkflowRow, definition: &Definition) -> Result<Progress> {
+pub(super) fn progress(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    row: &WorkflowRow,
+    definition: &Definition,
+) -> Result<Progress> {
     let state = &row.state;
     let current = state
         .steps
@@ -224,12 +233,22 @@ pub(super) fn progress(tx: &mut dyn Transaction, row: &WorkflowRow, definition: 
         completed_at: state.ended_at,
         estimated_completion: usual_ms.map(|ms| Timestamp::from_millis(state.started_at.as_millis() + ms)),
         reason: state.reason.clone(),
+        retries: Calls {
+            engine,
+            row,
+            definition,
+        }
+        .retries(tx)?,
         parent: state.parent.as_deref().map(Into::into),
         output: state.output.clone(),
     })
 }
 
-fn steps(definition: &Definition, states: Steps) -> BTreeMap<StepId, StepProgress> {
+pub(super) fn steps(
+    definition: &Definition,
+    states: Steps,
+    retries: &BTreeMap<StepId, RetryProgress>,
+) -> BTreeMap<StepId, StepProgress> {
     let progress = states
         .into_iter()
         .zip(&definition.steps)
@@ -244,6 +263,7 @@ fn steps(definition: &Definition, states: Steps) -> BTreeMap<StepId, StepProgres
                 Kind::HumanTask { options, .. } if step.status == StepStatus::Running => options.clone(),
                 _ => Vec::new(),
             },
+            retry: retries.get(&defined.id).cloned(),
             needs_decision: step.needs,
             child: step.children.as_ref().and_then(|roster| roster.child.clone()),
             items: step

@@ -19,6 +19,7 @@ use workflow_api::services::Endpoint;
 use super::internal::{self, InternalClient};
 use super::responses::BODY_MAX_BYTES;
 use crate::model::attempt::AttemptResult;
+use crate::model::history::query_pairs;
 use crate::model::services::ConfiguredServices;
 use crate::store::services;
 
@@ -82,7 +83,14 @@ impl ServiceClient {
         let has_body = sent.method != Method::GET;
         let url = url(&service, sent.path, sent.parameters.filter(|_| !has_body))?;
         let parameters = sent.parameters.filter(|_| has_body);
+        let is_internal =
+            internal::NAMES.contains(&sent.service) && self.configured.get(sent.service) == Some(&service);
         let mut headers = sent.headers;
+        if is_internal && self.internal.is_some() {
+            reject_credentials(&headers, &["authorization", "x-api-key"], sent.service)?;
+        } else if service.token_env.is_some() {
+            reject_credentials(&headers, &["authorization"], sent.service)?;
+        }
         add_headers(&mut headers, &service, sent.key)?;
         sent.chain.insert_into(&mut headers);
         let request = outbound::Request {
@@ -93,8 +101,6 @@ impl ServiceClient {
             timeout: sent.timeout,
             reply_max_bytes: BODY_MAX_BYTES + 1,
         };
-        let is_internal =
-            internal::NAMES.contains(&sent.service) && self.configured.get(sent.service) == Some(&service);
         let reply = match &self.internal {
             Some(internal) if is_internal => internal.send(sent.service, sent.owner, request).await,
             _ => self.http.send(request).await,
@@ -138,17 +144,20 @@ fn url(service: &Endpoint, path: &str, parameters: Option<&Json>) -> Result<Url,
     if climbs || !(is_inside || url.path().starts_with(base_url.path())) {
         return Err(AttemptResult::Rejected(format!("the path {path:?} leads elsewhere")));
     }
-    if let Some(Json::Object(parameters)) = parameters {
-        let mut query = url.query_pairs_mut();
-        for (name, value) in parameters {
-            match value {
-                Json::Null => {}
-                Json::String(text) => drop(query.append_pair(name, text)),
-                value => drop(query.append_pair(name, &value.to_string())),
-            }
-        }
+    if let Some(parameters) = parameters.filter(|parameters| parameters.is_object()) {
+        url.query_pairs_mut().extend_pairs(query_pairs(parameters));
     }
     Ok(url)
+}
+
+/// Fails if a step's headers would compete with the credential that we send. The call could then act as somebody else.
+fn reject_credentials(headers: &HeaderMap, names: &[&str], service: &str) -> Result<(), AttemptResult> {
+    match names.iter().find(|name| headers.contains_key(**name)) {
+        Some(name) => Err(AttemptResult::Rejected(format!(
+            "the header {name} cannot be set, because the service {service:?} is called with a token of its own"
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn add_headers(headers: &mut HeaderMap, service: &Endpoint, key: &str) -> Result<(), AttemptResult> {

@@ -43,7 +43,7 @@ pub(crate) fn classify(reply: &Reply, purpose: Purpose) -> AttemptResult {
     if reply.status.is_success() {
         return result(reply).map_or_else(|error| AttemptResult::Unusable(error.to_string()), AttemptResult::Done);
     }
-    let text = decode(reply).unwrap_or_else(|_| String::from_utf8_lossy(&reply.body));
+    let text = readable(reply);
     // PostgreSQL cannot store NUL in a text.
     let quoted: String = text.chars().filter(|c| *c != '\0').take(QUOTED_MAX).collect();
     let error = format!("{}: {quoted}", reply.status);
@@ -64,6 +64,11 @@ pub(crate) fn classify(reply: &Reply, purpose: Purpose) -> AttemptResult {
         500..=599 => AttemptResult::Failed(error),
         _ => AttemptResult::Rejected(error),
     }
+}
+
+/// The body as text for people, even if it cannot be decoded.
+pub(crate) fn readable(reply: &Reply) -> Cow<'_, str> {
+    decode(reply).unwrap_or_else(|_| String::from_utf8_lossy(&reply.body))
 }
 
 /// The first warnings in the headers of a response, as warnings of the step.

@@ -5,9 +5,10 @@
 //! - `dry_run`: how a workflow would begin
 //! - `children`: what parents and children ask of each other; `scopes`: what items read of their parent
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
-//! - `cache`: large states between their transitions
+//! - `cache`: large states between their transitions; `attempts`: how the calls of a workflow fare
 
 pub(crate) mod approvals;
+pub(crate) mod attempts;
 mod cache;
 pub(crate) mod chains;
 mod children;

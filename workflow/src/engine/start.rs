@@ -98,7 +98,10 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
         .as_ref()
         .and_then(|trigger| trigger.condition.as_ref())
     {
-        let evaluated = condition.evaluate(&Values::object([("input", Values::from_json(&plan.input))]));
+        let evaluated = condition.evaluate(
+            &Values::object([("input", Values::from_json(&plan.input))])
+                .at(task.triggered_at.unwrap_or(now).as_millis()),
+        );
         warnings.extend(
             evaluated
                 .warnings

@@ -12,14 +12,14 @@ use workflow_api::WorkflowStatus;
 use super::evaluate::warning_text;
 use super::event::{CallPlan, CallResult, Event, Purpose};
 use super::state::State;
-use workflow_document::definition::{Definition, Kind, Until};
+use workflow_document::definition::{DELAY_DEFAULT, Definition, Kind, MAX_DELAY_DEFAULT, Until};
 
 /// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
 pub(crate) const KEY_LIFETIME: Duration = Duration::from_hours(24);
-/// Pauses between attempts: the first, the longest, and the longest while a call is retried only to learn its outcome.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Longest pause while a call is retried only to learn its outcome.
 const OUTCOME_PAUSE_MAX: Duration = Duration::from_mins(5);
+/// Longest `Retry-After` that overrides a document's own delay.
+const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 
 /// The result of one attempt.
 #[derive(Debug, Clone, PartialEq)]
@@ -50,6 +50,20 @@ pub(crate) enum AttemptResult {
 }
 
 impl AttemptResult {
+    /// What went wrong with an attempt that was made.
+    pub(crate) fn error(&self) -> Option<&str> {
+        match self {
+            Self::Done(_) | Self::Accepted | Self::Expired => None,
+            Self::Unusable(error)
+            | Self::Rejected(error)
+            | Self::MaybeRejected(error)
+            | Self::Conflict(error)
+            | Self::Failed(error)
+            | Self::Unclear(error)
+            | Self::Unavailable { error, .. } => Some(error),
+        }
+    }
+
     /// No request was sent, because the service cannot be reached.
     pub(crate) fn unavailable(error: impl std::fmt::Display) -> Self {
         Self::Unavailable {
@@ -195,12 +209,19 @@ pub(crate) fn decide(
     if is_exhausted && !step.seeks_outcome {
         events.push(Event::AttemptsExhausted(plan.job, error.to_owned()));
     }
+    let seeks_outcome = step.seeks_outcome || is_exhausted;
+    // A long delay must not hold up an undo that only waits for this call's outcome.
+    let own_delay = own_delay(kind, history.runs).filter(|_| !seeks_outcome && !is_unwanted);
     let next = match attempt {
         AttemptResult::Accepted => {
             // A callback may take longer than keys are remembered. Then the call is not repeated.
             let callback_due = now + Duration::from_millis(plan.request.timeout_ms);
             expires_at = expires_at.map(|at| at.max(callback_due));
             NextAttempt::At(callback_due)
+        }
+        // The pause of the service's lane applies as well.
+        AttemptResult::Unavailable { retry_after, .. } if let Some(delay) = own_delay => {
+            NextAttempt::At(now + delay.max(retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)))
         }
         AttemptResult::Unavailable { retry_after, .. } => NextAttempt::WhenAvailable {
             error: error.to_owned(),
@@ -212,11 +233,7 @@ pub(crate) fn decide(
         }
         _ => NextAttempt::After {
             error: error.to_owned(),
-            pause: pause(
-                history.failures,
-                plan.has_fixed_pause,
-                step.seeks_outcome || is_exhausted,
-            ),
+            pause: own_delay.unwrap_or_else(|| pause(history.failures, plan.has_fixed_pause, seeks_outcome)),
         },
     };
     Decision {
@@ -236,13 +253,13 @@ fn decide_poll(
     now: Timestamp,
 ) -> Decision {
     let (job, step) = (plan.job, &state.steps[plan.job.step]);
-    let after_failure = NextAttempt::At(now + until.every.max(PAUSE_MIN));
+    let after_failure = NextAttempt::At(now + until.every.max(DELAY_DEFAULT));
     let mut warnings = Vec::new();
     let (next, error) = match attempt {
         AttemptResult::Done(result) => {
             let evaluated = until
                 .condition
-                .evaluate(&state.values(definition).with("result", result));
+                .evaluate(&state.values(definition).at(now.as_millis()).with("result", result));
             if evaluated.result != Ok(false) {
                 return Decision::end(plan, CallResult::Done(result.clone()));
             }
@@ -281,12 +298,23 @@ fn decide_poll(
     }
 }
 
+/// The pause that a step's `retry` asks for after so many attempts, if it has delays of its own.
+fn own_delay(kind: &Kind, attempts: i64) -> Option<Duration> {
+    let Kind::Call(work) = kind else { return None };
+    let (delays, earlier) = (&work.call.retry.delays, usize::try_from(attempts - 1).unwrap_or(0));
+    delays.get(earlier).or(delays.last()).copied()
+}
+
 /// The pause after so many failures.
 fn pause(failures: i64, is_fixed: bool, seeks_outcome: bool) -> Duration {
-    let most = if seeks_outcome { OUTCOME_PAUSE_MAX } else { PAUSE_MAX };
+    let most = if seeks_outcome {
+        OUTCOME_PAUSE_MAX
+    } else {
+        MAX_DELAY_DEFAULT
+    };
     if is_fixed && !seeks_outcome {
-        return PAUSE_MIN;
+        return DELAY_DEFAULT;
     }
     let doubled = 1_u32 << failures.clamp(0, 16);
-    PAUSE_MIN.saturating_mul(doubled).min(most)
+    DELAY_DEFAULT.saturating_mul(doubled).min(most)
 }

@@ -1,5 +1,6 @@
 //! The inputs (events) and outputs (commands) of the workflow state machine.
 
+use std::collections::BTreeMap;
 use std::ops::Not;
 
 use clock::Timestamp;
@@ -74,7 +75,15 @@ pub(crate) struct JobKey {
 }
 
 impl JobKey {
-    /// The id of the job. For a call it is also the idempotency key that the service gets; each poll appends its number.
+    /// The idempotency key of an attempt of the job with this `id`. Each poll has its own, so that it gets a fresh response.
+    pub(crate) fn idempotency_key(self, id: &str, attempt: i64) -> String {
+        match self.purpose {
+            Purpose::Poll => format!("{id}{attempt}"),
+            _ => id.to_owned(),
+        }
+    }
+
+    /// The id of the job.
     pub(crate) fn id(self, workflow: &WorkflowId, definition: &Definition) -> String {
         let step = format!("{workflow}.{}.{}", definition.steps[self.step].id, self.run);
         match self.purpose {
@@ -169,6 +178,8 @@ pub(crate) struct Request {
     pub(crate) path: String,
     /// The body; for `GET` the query.
     pub(crate) parameters: Option<Json>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) headers: BTreeMap<String, String>,
     /// The timeout of one attempt.
     pub(crate) timeout_ms: u64,
     /// Whether the service may answer 202 and report the result later by callback.

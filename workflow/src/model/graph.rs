@@ -1,6 +1,6 @@
 //! Which steps can start, and which the workflow needs. A change spreads along the dependencies only as far as it has an effect.
 //!
-//! - A step is *ready* when all its parents are settled. For a `join: any`, one settled parent that has completed is enough.
+//! - A step is *ready* when all its parents are settled. For a `join: any`, one settled parent that has passed is enough.
 //! - It is *settled* when it is ready and has ended. After a retry, an ancestor of a completed step may run again.
 //! - It is *needed* if no step depends on it, or one that is needed and is not a `join: any` that has started.
 
@@ -76,7 +76,7 @@ impl Graph {
             self.ready.set(number, can_start.then_some(position));
 
             let is_settled = is_ready && state.status.has_ended();
-            let has_won = is_settled && state.status == StepStatus::Completed;
+            let has_won = is_settled && state.has_passed();
             let was_settled = replace(&mut node.is_settled, is_settled);
             let had_won = replace(&mut node.has_won, has_won);
             if (was_settled, had_won) == (is_settled, has_won) {

@@ -58,7 +58,9 @@ impl<'a> Machine<'a> {
 
     pub(super) fn values(&mut self) -> Values {
         let (state, definition) = (&self.state, self.definition);
-        self.values.get_or_insert_with(|| state.values(definition)).clone()
+        self.values
+            .get_or_insert_with(|| state.values(definition).at(self.now.as_millis()))
+            .clone()
     }
 
     /// Ends a step with its result. It fails if there is no room for that.

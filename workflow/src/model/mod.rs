@@ -10,7 +10,7 @@
 //! - `race`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
 //! - `children`: `for_each` and child workflows
 //! - `evaluate`: the errors and warnings of expressions
-//! - `attempt`: when a call is retried
+//! - `attempt`: when a call is retried; `history`: what is kept of each attempt
 //! - `start_request`, `external`, `services`: what requests may contain; `statistics`: figures about past runs
 
 pub(crate) mod apply;
@@ -21,6 +21,7 @@ mod evaluate;
 pub(crate) mod event;
 pub(crate) mod external;
 mod graph;
+pub(crate) mod history;
 pub(crate) mod keys;
 pub(crate) mod log;
 mod machine;

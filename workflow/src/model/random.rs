@@ -46,6 +46,7 @@ fn document(tape: &mut Tape<'_>) -> Json {
                 ("join", json!("any"), 4),
                 ("on_failure", json!("continue"), 5),
                 ("condition", json!("false"), 8),
+                ("optional", json!(true), 2),
                 ("expect", json!("result.good"), 3),
             ] {
                 if tape.choose(one_in) == one_in - 1 {
@@ -113,7 +114,7 @@ fn may_start(definition: &Definition, state: &State, number: usize) -> bool {
         let status = state.steps[*parent].status;
         status.has_ended() && status != StepStatus::Compensated && may_start(definition, state, *parent)
     };
-    let has_won = |parent: &usize| is_over(parent) && state.steps[*parent].status == StepStatus::Completed;
+    let has_won = |parent: &usize| is_over(parent) && state.steps[*parent].has_passed();
     step.depends_on.iter().all(is_over) || (step.joins_any && step.depends_on.iter().any(has_won))
 }
 

@@ -81,7 +81,7 @@ impl Machine<'_> {
             let is_lasting_winner = |parent: &usize| {
                 let winner = &self.state.steps[*parent];
                 let came_first = state.started_at.is_none() || winner.ended_at <= state.started_at;
-                winner.status == StepStatus::Completed && came_first && !outdated[*parent]
+                winner.has_passed() && came_first && !outdated[*parent]
             };
             let has_winner = step.joins_any && step.depends_on.iter().any(is_lasting_winner);
             let has_outdated_parent = step.depends_on.iter().any(|parent| outdated[*parent]);

@@ -1,5 +1,7 @@
 //! Single courses of a workflow, event by event: retries, joins, waits, and expressions that fail or warn.
 
+mod options;
+
 use std::time::Duration;
 
 use clock::Timestamp;

@@ -1,21 +1,21 @@
 //! Chooses the steps that can start, and builds their requests.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api_common::checks::{KEY_MAX, date, is_line};
 use expr::{Template, Values};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use workflow_api::StepStatus;
 
 use super::evaluate::StepError;
 use super::event::{CallPlan, Command, JobKey, Purpose, Request};
 use super::machine::Machine;
 use workflow_document::definition::{Call, CallStep, Kind, Time};
+use workflow_document::duration;
+use workflow_document::headers::HEADERS_BYTES_MAX;
 use workflow_document::size::{check_size, memory_bytes};
 
-/// The characters to percent-encode in a path value: all but the unreserved ones.
-const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 /// Marks an empty inserted value, until it is known whether it is in the path or the query.
 const NOTHING: char = '\0';
 /// Longest parameters of a call, in bytes.
@@ -37,7 +37,7 @@ impl Machine<'_> {
         // A tolerated failure counts as completed.
         let counts = |&parent: &usize| match self.state.steps[parent].status {
             StepStatus::Failed => self.definition.steps[parent].may_fail,
-            other => other == StepStatus::Completed,
+            _ => self.state.steps[parent].has_passed(),
         };
         if !parents.is_empty() && !parents.iter().any(counts) {
             self.end_step(number, StepStatus::Skipped);
@@ -52,6 +52,7 @@ impl Machine<'_> {
         if let Some(condition) = &step.condition
             && !self.evaluate(number, "condition", || condition.evaluate(&values))?
         {
+            self.state.steps[number].is_waived = step.is_optional;
             self.end_step(number, StepStatus::Skipped);
             return Ok(());
         }
@@ -68,6 +69,7 @@ impl Machine<'_> {
             Kind::ForEach(each) => return self.start_for_each(number, each, &values),
             Kind::Workflow(child) => return self.start_workflow(number, child, &values),
             Kind::Wait(Time::After(duration)) => self.now + *duration,
+            Kind::Wait(Time::AfterComputed(template)) => self.now + self.duration(number, template, &values)?,
             Kind::Wait(Time::At { at, .. }) => date("at", &self.line(number, "at", at, &values)?)?,
             Kind::Event { name, key, timeout } => {
                 let name = self.line(number, "event", name, &values)?;
@@ -98,11 +100,21 @@ impl Machine<'_> {
                 purpose,
             },
             request,
-            attempts: work.call.attempts,
-            has_fixed_pause: work.call.has_fixed_pause,
+            attempts: work.call.retry.attempts,
+            has_fixed_pause: work.call.retry.has_fixed_pause,
             expires_at: self.now + timeout,
         }));
         Ok(())
+    }
+
+    /// Computes the `for` of a wait. A negative one is over already, like an `at` in the past.
+    fn duration(&mut self, step: usize, template: &Template, values: &Values) -> Result<Duration, StepError> {
+        let json = self.evaluate(step, "for", || template.render(values))?;
+        let duration = duration::signed(&json).map_err(|issue| StepError::new("for", issue))?;
+        if duration.is_none() {
+            self.warn(step, "for: it is negative, so the step does not wait".to_owned());
+        }
+        Ok(duration.unwrap_or_default())
     }
 
     /// Fills in a template that must yield one non-empty line, such as a name or key.
@@ -135,6 +147,7 @@ impl Machine<'_> {
             }
             parameters = Some(json);
         }
+        let headers = self.headers(step, prefix, call, values)?;
         let bytes = self.requests_bytes + path.len() + parameters.as_ref().map_or(0, memory_bytes);
         if bytes > REQUESTS_MAX {
             let issue = format!("the requests of the steps that start together take more than {REQUESTS_MAX} bytes");
@@ -146,22 +159,48 @@ impl Machine<'_> {
             method: call.method.clone(),
             path,
             parameters,
+            headers,
             timeout_ms: call.timeout.as_millis().try_into().unwrap_or(u64::MAX),
             calls_back: call.calls_back,
         })
     }
 
+    /// Fills in the headers of a call, and leaves out the empty ones. No error quotes a value, which may be a credential.
+    fn headers(
+        &mut self,
+        step: usize,
+        prefix: &str,
+        call: &Call,
+        values: &Values,
+    ) -> Result<BTreeMap<String, String>, StepError> {
+        let (mut headers, mut bytes) = (BTreeMap::new(), 0);
+        for (name, template) in &call.headers {
+            let field = format!("{prefix}headers.{name}");
+            let value = self.evaluate(step, &field, || template.render_text(values, str::to_owned))?;
+            bytes += name.len() + value.len();
+            if value.contains(char::is_control) {
+                return Err(StepError::new(&field, "it has a control character; expected one line"));
+            } else if bytes > HEADERS_BYTES_MAX {
+                let issue = format!("the headers have more than {HEADERS_BYTES_MAX} bytes");
+                return Err(StepError::new(&field, issue));
+            } else if !value.trim().is_empty() {
+                headers.insert(name.clone(), value.trim().to_owned());
+            }
+        }
+        Ok(headers)
+    }
+
     /// Fills in the path of a call. Inserted values are percent-encoded, so that each stays within its path segment.
     fn path(&mut self, step: usize, field: &str, template: &Template, values: &Values) -> Result<String, StepError> {
         let has_nothing = Cell::new(false);
-        let encoded = |value: &str| {
+        let marked = |value: &str| {
             if value.is_empty() {
                 has_nothing.set(true);
                 return NOTHING.to_string();
             }
-            utf8_percent_encode(value, PLAIN).to_string()
+            value.to_owned()
         };
-        let path = self.evaluate(step, field, || template.render_text(values, encoded))?;
+        let path = self.evaluate(step, field, || template.render_url(values, marked))?;
         if !has_nothing.get() {
             return Ok(path);
         }

@@ -31,6 +31,9 @@ pub(crate) struct StepState {
     /// The step's position in completion order, from 1. Steps are undone in reverse order.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) order: u32,
+    /// The step is optional, and was skipped because its own condition was false.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_waived: bool,
     /// The call took effect and has not been undone.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) has_effect: bool,
@@ -77,11 +80,21 @@ impl StepState {
         (self.status == StepStatus::Failed || self.seeks_outcome) && !step.may_fail
     }
 
+    /// Whether the steps that depend on it can go on: it has completed, or was waived.
+    pub(super) fn has_passed(&self) -> bool {
+        self.status == StepStatus::Completed || self.is_waived
+    }
+
     /// The value of `steps.ID` in expressions.
     pub(super) fn values(&self) -> Values {
         let result = Values::from_json(&self.result);
-        let status = Values::new(&self.status);
-        Values::object([("status", status), ("output", result.clone()), ("result", result)])
+        let (status, error) = (Values::new(&self.status), Values::new(&self.error));
+        Values::object([
+            ("status", status),
+            ("error", error),
+            ("output", result.clone()),
+            ("result", result),
+        ])
     }
 }
 

@@ -73,7 +73,7 @@ impl Machine<'_> {
             },
             request,
             attempts: ATTEMPTS,
-            has_fixed_pause: call.has_fixed_pause,
+            has_fixed_pause: call.retry.has_fixed_pause,
             expires_at: self.now + UNDO_TIMEOUT,
         }))
     }

@@ -23,6 +23,7 @@ const WORKFLOW_TABLES: &[&str] = &[
     "approvals_backlog",
     "event_waits",
     "events_taken",
+    "step_attempts",
     "workflow_log",
     "workflow_outcomes",
     "workflow_parts",

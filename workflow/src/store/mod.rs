@@ -1,6 +1,7 @@
 //! All SQL of the service, by table. Every function is part of its caller's transaction.
 
 pub(crate) mod approvals;
+pub(crate) mod attempts;
 pub(crate) mod chains;
 pub(crate) mod children;
 pub(crate) mod definitions;
@@ -29,4 +30,5 @@ pub(crate) const MIGRATIONS: Migrations = Migrations(&[
     include_str!("../../migrations/0004_children.sql"),
     include_str!("../../migrations/0005_parts.sql"),
     include_str!("../../migrations/0006_runs.sql"),
+    include_str!("../../migrations/0007_attempts.sql"),
 ]);

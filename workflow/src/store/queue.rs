@@ -5,10 +5,10 @@ use std::time::Duration;
 use api_common::TenantId;
 use api_common::chain::Chain;
 use clock::Timestamp;
-use db::{DbError, Json, Transaction, params};
+use db::{DbError, Json, Transaction, params, select};
 use db_service::vault::Vault;
 use jobs::queue::{self, NewJob};
-use jobs::{NEVER, Priority};
+use jobs::{JobState, NEVER, Priority};
 use serde::{Deserialize, Serialize};
 use workflow_api::{EventId, WorkflowId};
 
@@ -160,4 +160,36 @@ pub(crate) fn find_arrival(tx: &mut dyn Transaction, id: &str) -> Result<Option<
         params![id, ARRIVAL_KIND],
     )?;
     Ok(found.map(|Json(arrival)| arrival))
+}
+
+/// How far a job has come.
+#[derive(Debug, Deserialize)]
+pub(crate) struct JobProgress {
+    pub(crate) state: JobState,
+    run: u32,
+    pub(crate) due_at: Timestamp,
+    /// Of the last run. It may be encrypted.
+    pub(crate) error: Option<String>,
+    /// The end of the pause of its lane.
+    pub(crate) paused_until: Option<Timestamp>,
+}
+
+impl JobProgress {
+    pub(crate) fn ended_runs(&self) -> u32 {
+        self.run.saturating_sub(u32::from(self.state == JobState::Running))
+    }
+}
+
+pub(crate) fn find_progress(tx: &mut dyn Transaction, id: &str) -> Result<Option<JobProgress>, DbError> {
+    let sql = select!(
+        JobProgress,
+        "FROM jobs LEFT JOIN lanes ON lanes.lane = jobs.lane WHERE id = $1"
+    );
+    tx.query_opt(sql, params![id])
+}
+
+/// The job with this id, if it is a call.
+pub(crate) fn find_call(tx: &mut dyn Transaction, vault: &Vault, id: &str) -> Result<Option<CallTask>, DbError> {
+    let found = tx.query_opt("SELECT body FROM jobs WHERE id = $1 AND kind = 'call'", params![id])?;
+    found.map(|body| vault.open_json(body)).transpose()
 }

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
 mod approvals;
+mod attempts;
 mod chains;
 mod checks;
 mod children;

@@ -19,6 +19,7 @@ pub(crate) struct Request {
     pub(crate) method: String,
     pub(crate) target: String,
     pub(crate) key: String,
+    pub(crate) headers: HeaderMap,
     pub(crate) body: Value,
     /// The body as it was sent.
     pub(crate) text: String,
@@ -113,6 +114,7 @@ async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: Head
             method: method.to_string(),
             target: uri.to_string(),
             key: key.clone(),
+            headers: headers.clone(),
             body: serde_json::from_str(&text).unwrap_or_default(),
             text,
             callback: headers

@@ -30,6 +30,8 @@ pub const STEP_ID_MAX: usize = 100;
 /// Attempts of a call: the default and the most.
 pub const ATTEMPTS_DEFAULT: u32 = 3;
 pub const ATTEMPTS_MAX: u32 = 100;
+/// Most headers of a call.
+pub const HEADERS_MAX: usize = 32;
 /// Most options of a human task, and the most characters of one.
 pub const OPTIONS_MAX: usize = 20;
 pub const OPTION_MAX: usize = 100;
@@ -95,7 +97,7 @@ pub enum Version {
     Number(f64),
 }
 
-/// A text such as `250ms`, `300s`, `5m`, `24h` or `30d`, or a number of seconds. At most 366 days.
+/// A text such as `250ms`, `300s`, `1h30m`, `30d` or `PT5M`, or a number of seconds. At most 366 days.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum TimeSpan {
@@ -109,6 +111,15 @@ pub enum TimeSpan {
 pub enum TextOrNumber {
     Text(String),
     Number(f64),
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(inline)]
+pub enum HeaderValue {
+    Text(String),
+    Number(f64),
+    Boolean(bool),
 }
 
 /// The event that starts a stored definition, and becomes its input.
@@ -152,6 +163,8 @@ pub struct CommonFields {
     pub join: Option<Join>,
     /// An expression. If it is false, the step is skipped.
     pub condition: Option<String>,
+    /// Whether the steps that depend on it still run if its `condition` is false. For failures, see `on_failure`.
+    pub optional: Option<bool>,
     /// With `continue`, the workflow goes on as if the step had completed.
     pub on_failure: Option<OnFailure>,
 }
@@ -167,6 +180,8 @@ pub struct CallFields {
     /// The body; for `GET` the query.
     #[serde(default)]
     pub parameters: Json,
+    /// The values may contain `${…}`. An empty one is not sent.
+    pub headers: Option<BTreeMap<String, HeaderValue>>,
     pub timeout: Option<TimeSpan>,
     /// How a failed call is repeated.
     pub retry: Option<Retry>,
@@ -185,7 +200,7 @@ pub struct CallFields {
 
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct WaitFields {
-    /// How long a `wait` lasts.
+    /// How long a `wait` lasts. It may contain `${…}`.
     pub r#for: Option<TimeSpan>,
     /// When a `wait` ends, in RFC 3339.
     pub at: Option<String>,
@@ -261,8 +276,15 @@ pub struct Retry {
     /// The most attempts, including the first.
     #[schemars(range(min = 1, max = ATTEMPTS_MAX), extend("default" = ATTEMPTS_DEFAULT))]
     pub max_attempts: Option<u32>,
-    /// The pause between attempts: `exponential` (1 to 30 s) or `fixed` (1 s).
+    /// Whether the pause between attempts doubles (`exponential`) or stays the same (`fixed`).
     pub backoff: Option<Backoff>,
+    /// The first pause of `backoff`. By default 1s.
+    pub delay: Option<TimeSpan>,
+    /// The longest pause of an exponential `backoff`. By default 30s, or `delay` if that is longer.
+    pub max_delay: Option<TimeSpan>,
+    /// The pause before each retry, in place of `backoff`. The last one repeats. Without `max_attempts`, there is one retry for each.
+    #[schemars(length(min = 1, max = ATTEMPTS_MAX - 1))]
+    pub delays: Option<Vec<TimeSpan>>,
 }
 
 /// The call that undoes a step.
@@ -276,6 +298,8 @@ pub struct Compensate {
     /// The body; for `GET` the query.
     #[serde(default)]
     pub parameters: Json,
+    /// Those of the step are not sent.
+    pub headers: Option<BTreeMap<String, HeaderValue>>,
     /// An expression. If it is false, there is nothing to undo.
     pub condition: Option<String>,
 }

@@ -9,6 +9,7 @@
 )]
 
 pub mod approvals;
+pub mod attempts;
 pub mod bulk;
 pub mod checks;
 pub mod children;

@@ -8,6 +8,7 @@ use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::attempts::RetryProgress;
 use crate::children::{ItemCounts, Parent};
 use crate::document::Document;
 use crate::ids::{DefinitionId, LINE_PATTERN, NAME_PATTERN, StepId, WorkflowId};
@@ -103,6 +104,9 @@ pub struct Progress {
     pub estimated_completion: Option<Timestamp>,
     /// Why it failed or was cancelled.
     pub reason: Option<String>,
+    /// The steps that are being retried, or wait for their service.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub retries: BTreeMap<StepId, RetryProgress>,
     /// The step that started it, if it is an item or a child workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<Parent>,
@@ -134,6 +138,9 @@ pub struct StepProgress {
     /// The choices of a human task, while it waits for a decision.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<String>,
+    /// Present while the step is being retried, or waits for its service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<RetryProgress>,
     /// Why a person has to retry or skip the step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub needs_decision: Option<String>,

@@ -12,6 +12,10 @@ use workflow_api::{DefinitionId, DefinitionStatus, ServiceName, StepId};
 use crate::inputs::Inputs;
 use crate::wording::finding;
 
+/// The first and the longest pause between attempts, unless a document has its own.
+pub const DELAY_DEFAULT: Duration = Duration::from_secs(1);
+pub const MAX_DELAY_DEFAULT: Duration = Duration::from_secs(30);
+
 /// A workflow.
 #[derive(Debug)]
 pub struct Definition {
@@ -102,6 +106,8 @@ pub struct Step {
     pub expect: Option<Condition>,
     /// Whether the workflow continues if this step fails.
     pub may_fail: bool,
+    /// Whether the steps that depend on it still run if its condition is false.
+    pub is_optional: bool,
 }
 
 /// What a step does.
@@ -159,6 +165,8 @@ pub struct ChildWorkflow {
 #[derive(Debug)]
 pub enum Time {
     After(Duration),
+    /// Seconds, or the text of a duration.
+    AfterComputed(Template),
     /// RFC 3339
     At {
         at: Template,
@@ -182,13 +190,22 @@ pub struct Call {
     pub method: String,
     pub path: Template,
     pub parameters: Option<Template>,
+    pub headers: Vec<(String, Template)>,
     /// The timeout of one attempt.
     pub timeout: Duration,
+    pub retry: RetryPolicy,
+    /// Whether the service may answer 202 and report the result later by callback.
+    pub calls_back: bool,
+}
+
+/// How a call is retried.
+#[derive(Debug)]
+pub struct RetryPolicy {
     pub attempts: u32,
     /// Whether retries use a fixed pause instead of exponential backoff.
     pub has_fixed_pause: bool,
-    /// Whether the service may answer 202 and report the result later by callback.
-    pub calls_back: bool,
+    /// The document's own pauses, if it has any. The last one repeats.
+    pub delays: Vec<Duration>,
 }
 
 /// Polling: the call is repeated until the condition holds.

@@ -5,14 +5,16 @@
 //! - `definition`: checked documents; `parse`: reads them; `graph`: the order of their steps
 //! - `inputs`: declared inputs, and the check of a start
 //! - [`Level`]: what a stored document means
+//! - `size`: the limits of JSON; `duration`, `headers`: those of durations and headers
 //! - `schema`: the JSON Schema for editors
 //! - `item`: the document of an item of a `for_each`
-//! - `size`: the limits of JSON
 
 #![allow(missing_docs, reason = "fields have the names that docs/workflows.md explains")]
 
 pub mod definition;
+pub mod duration;
 mod graph;
+pub mod headers;
 pub mod inputs;
 pub mod item;
 mod level;

@@ -13,7 +13,7 @@ use crate::wording::{quoted, suggestion};
 const LISTED_MAX: usize = 20;
 /// The filters that are suggested for a misspelt one.
 const FILTERS: &str = "abs batch bool capitalize default dictsort first float int items join last length list lower map max min \
-    reject rejectattr replace reverse round select selectattr slice sort split string sum title tojson trim unique upper urlencode";
+    reject rejectattr replace reverse round seconds select selectattr slice sort split string sum title tojson trim unique upper urlencode";
 
 /// An expression in a field.
 pub(super) struct Site<'a> {
@@ -73,7 +73,8 @@ impl Site<'_> {
             return Vec::new();
         }
         let mut paths = parsed.paths();
-        let roots: Vec<&str> = paths.iter().map(|path| path.segments()[0].as_str()).collect();
+        let mut roots: Vec<&str> = paths.iter().map(|path| path.segments()[0].as_str()).collect();
+        roots.extend(names.iter().filter(|name| **name == expr::NOW));
         if let Err(error) = Condition::new(text, &roots) {
             let filter = unknown_filter(text).unwrap_or_default();
             let hint = suggestion(filter, &FILTERS.split_whitespace().collect::<Vec<_>>());

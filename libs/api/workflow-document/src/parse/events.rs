@@ -30,7 +30,7 @@ pub(super) fn trigger(fields: &Fields<'_>) -> Result<Trigger> {
         fields.reject("key", "has no effect in a trigger; compare input.key in its condition");
     }
     let event = trigger_event(fields);
-    let condition = compile::condition(fields, "condition", &["input"], &check_trigger_path);
+    let condition = compile::condition(fields, "condition", &["input", expr::NOW], &check_trigger_path);
     Ok(Trigger {
         event: event?.to_owned(),
         condition: condition?,

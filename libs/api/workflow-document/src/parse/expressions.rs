@@ -12,7 +12,7 @@ use crate::inputs::OF_EVENT;
 use crate::read::Pointer;
 
 /// The fields of `steps.ID`, and of the result of a human task.
-const OF_STEP: &[&str] = &["result", "output", "status"];
+const OF_STEP: &[&str] = &["result", "output", "status", "error"];
 const OF_DECISION: &[&str] = &["decision", "by", "data"];
 
 /// When an expression is evaluated.
@@ -131,7 +131,9 @@ impl Expressions<'_> {
             (["result" | "output", ..], Some(StepType::Wait)) => {
                 Some((3, format!("reads the result of {id:?}, but a wait has none")))
             }
-            (["status", _, ..], _) => Some((4, format!("reads a field of steps.{id}.status, which is a text"))),
+            ([name @ ("status" | "error"), _, ..], _) => {
+                Some((4, format!("reads a field of steps.{id}.{name}, which is a text")))
+            }
             ([name, ..], _) => unknown_field(&format!("steps.{id}"), name, OF_STEP).map(|issue| (3, issue)),
             ([], _) => None,
         };

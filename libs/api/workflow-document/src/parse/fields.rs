@@ -12,14 +12,13 @@ use expr::{Json, Path};
 
 use super::findings::{Findings, Reported, Result};
 use crate::definition::{Reference, Referent, Source};
+use crate::duration;
 use crate::inputs::Shape;
 use crate::level::Level;
 use crate::read::Pointer;
 use crate::wording::shortened;
 pub(super) use crate::wording::{quoted, suggestion};
 
-/// Longest time that a document may ask for.
-const TIME_MAX_MS: f64 = 366.0 * 86_400_000.0;
 /// Stands in for a value that should be an object.
 static NO_FIELDS: BTreeMap<String, Json> = BTreeMap::new();
 
@@ -269,27 +268,9 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// Reads `300s`, `5m`, `24h`, `30d` or a number of seconds.
+    /// Reads a duration such as `1h30m`, or a number of seconds.
     pub(super) fn duration(&self, field: &str) -> Result<Option<Duration>> {
-        self.typed(
-            field,
-            "a time of at most 366 days, such as 300s, 5m, 24h or 30d",
-            duration,
-        )
+        let read = |json| duration::positive(json).map_err(|issue| self.invalid(field, issue));
+        self.get(field).map(read).transpose()
     }
-}
-
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "the range is checked"
-)]
-pub(super) fn duration(json: &Json) -> Option<Duration> {
-    let ms = match json {
-        Json::String(text) => text::time::duration_ms(text)?,
-        number => number.as_f64()? * 1e3,
-    };
-    (1.0..=TIME_MAX_MS)
-        .contains(&ms)
-        .then(|| Duration::from_millis(ms as u64))
 }

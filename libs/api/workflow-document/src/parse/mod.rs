@@ -18,10 +18,12 @@ mod events;
 mod expressions;
 mod fields;
 mod findings;
+mod headers;
 mod inputs;
 mod keys;
 mod names;
 mod outline;
+mod retry;
 mod step;
 #[cfg(test)]
 mod tests;

@@ -95,7 +95,9 @@ impl<'a> Outline<'a> {
             steps[cycle[0]].invalid("depends_on", issue);
             doubtful.extend(cycle);
         }
-        let names = ["result", "input", "workflow"].map(str::to_owned).into_iter();
+        let names = ["result", "input", "workflow", expr::NOW]
+            .map(str::to_owned)
+            .into_iter();
         let named = steps.iter().filter_map(|step| step.step);
         Self {
             names: names.chain(named.map(|id| format!("steps.{id}"))).collect(),

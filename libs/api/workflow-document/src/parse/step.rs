@@ -5,17 +5,14 @@ use std::time::Duration;
 use api_common::checks::{date, is_line};
 use expr::{Condition, Json};
 use workflow_api::ServiceName;
-use workflow_api::document::{
-    ATTEMPTS_DEFAULT, ATTEMPTS_MAX, Backoff, Compensate, Join, OPTION_MAX, OPTIONS_MAX, OnFailure, Retry, Role,
-    StepType,
-};
+use workflow_api::document::{Compensate, Join, OPTION_MAX, OPTIONS_MAX, OnFailure, Role, StepType};
 
 use super::expressions::{Expressions, Moment};
 use super::fields::{Fields, quoted};
 use super::findings::{Reported, Result};
 use super::names::check_part;
 use super::outline::{Outline, TIMEOUT_DEFAULT};
-use super::{action, children, events};
+use super::{action, children, events, headers, retry};
 use crate::definition::{Call, CallStep, Compensation, Kind, Referent, Source, Step, Time, Until};
 
 /// The default timeout of one attempt.
@@ -58,6 +55,11 @@ pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -
             parser.expect(),
         )
     };
+    let optional = fields.typed("optional", "true or false", Json::as_bool);
+    if matches!(optional, Ok(Some(true))) && fields.get("condition").is_none() {
+        let issue = "has no effect without condition; to go on after a failure, set on_failure to continue";
+        fields.warn("optional", issue);
+    }
     let on_failure = fields.choice("on_failure", OnFailure::ALL, OnFailure::name);
     Ok(Step {
         id: outline.ids[number].into(),
@@ -67,6 +69,7 @@ pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -
         kind: kind?,
         expect: expect?,
         may_fail: on_failure? == OnFailure::Continue,
+        is_optional: optional? == Some(true),
     })
 }
 
@@ -86,6 +89,7 @@ pub(super) fn repeated(fields: &Fields<'_>, outline: &Outline<'_>) -> Result<Ste
         kind: kind?,
         expect: expect?,
         may_fail: false,
+        is_optional: false,
     })
 }
 
@@ -132,7 +136,13 @@ impl<'a> StepParser<'a> {
     }
 
     fn time(&self) -> Result<Time> {
-        let duration = self.duration("for");
+        let duration = match self.fields.get("for") {
+            Some(json) if json.as_str().is_some_and(|text| text.contains("${")) => {
+                let template = self.expressions(self.fields, Moment::Start).template("for", json);
+                template.map(|template| Some(Time::AfterComputed(template)))
+            }
+            _ => self.duration("for").map(|duration| duration.map(Time::After)),
+        };
         let at = self.expressions(self.fields, Moment::Start).text("at")?;
         let written = self.fields.get("at");
         let fixed = written.and_then(Json::as_str).and_then(|at| date("at", at).ok());
@@ -147,7 +157,7 @@ impl<'a> StepParser<'a> {
             None => {}
         }
         match (duration?, at) {
-            (Some(duration), None) => Ok(Time::After(duration)),
+            (Some(time), None) => Ok(time),
             (None, Some(at)) => Ok(Time::At { at, fixed }),
             _ => Err(self.fields.invalid(
                 "for",
@@ -215,11 +225,19 @@ impl<'a> StepParser<'a> {
         let compensate = self.compensation(service);
         let (mut call, until) = (call?, until?);
         call.calls_back = calls_back? == Some(true) && until.is_none();
-        Ok(CallStep {
+        let work = CallStep {
             call,
             until,
             compensate: compensate?,
-        })
+        };
+        if let Some(name) = headers::missing_in_undo(&work) {
+            let issue = format!(
+                "does not send the step's header {}; give it headers of its own",
+                quoted(name)
+            );
+            fields.warn("compensate", issue);
+        }
+        Ok(work)
     }
 
     fn compensation(&self, own_service: Result<ServiceName>) -> Result<Option<Compensation>> {
@@ -290,35 +308,20 @@ impl<'a> StepParser<'a> {
         if matches!(action, Ok(("GET", _))) && !parameters.is_none_or(may_be_object) {
             fields.reject("parameters", "is not sent; the query of a GET must be an object");
         }
-        let retry = self.retry();
+        let (retry, headers) = (retry::parse(self.fields), headers::parse(&expressions));
         let path = action.and_then(|(_, path)| expressions.template("action", &path.into()));
         let parameters = parameters.map(|json| expressions.template("parameters", json));
         let timeout = self.duration("timeout");
-        let (attempts, has_fixed_pause) = retry?;
         Ok(Call {
             service: service?,
             method: action?.0.to_owned(),
             path: path?,
             parameters: parameters.transpose()?,
             timeout: timeout?.unwrap_or(ATTEMPT_TIMEOUT_DEFAULT),
-            attempts,
-            has_fixed_pause,
+            headers: headers?,
+            retry: retry?,
             calls_back: false,
         })
-    }
-
-    /// The attempts of a call, and whether the pause between them is fixed.
-    fn retry(&self) -> Result<(u32, bool)> {
-        let Some(retry) = self.fields.object("retry")? else {
-            return Ok((ATTEMPTS_DEFAULT, false));
-        };
-        check_part::<Retry>(&retry);
-        let attempts = retry.typed("max_attempts", &format!("a number from 1 to {ATTEMPTS_MAX}"), |json| {
-            let attempts = u32::try_from(json.as_u64()?).ok()?;
-            (1..=ATTEMPTS_MAX).contains(&attempts).then_some(attempts)
-        });
-        let is_fixed = retry.choice("backoff", Backoff::ALL, Backoff::name)? == Backoff::Fixed;
-        Ok((attempts?.unwrap_or(ATTEMPTS_DEFAULT), is_fixed))
     }
 }
 

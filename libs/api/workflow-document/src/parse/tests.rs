@@ -3,9 +3,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use workflow_api::document::{CommonFields, Document, StepType, field_names};
 
-use super::fields::duration;
 use super::*;
 use crate::definition::Kind;
+use crate::duration::positive;
 
 #[expect(clippy::needless_pass_by_value, reason = "shorter tests")]
 fn merged(mut object: Value, extra: Value) -> Value {
@@ -76,7 +76,11 @@ fn both_forms_and_all_fields_are_read() {
             panic!("calls are expected");
         };
         assert_eq!(
-            (first.call.timeout, first.call.attempts, first.call.has_fixed_pause),
+            (
+                first.call.timeout,
+                first.call.retry.attempts,
+                first.call.retry.has_fixed_pause
+            ),
             (Duration::from_mins(5), 5, true)
         );
         assert_eq!(
@@ -142,17 +146,17 @@ fn times_have_units() {
         (json!("30d"), 2_592_000_000),
         (json!("250ms"), 250),
     ] {
-        assert_eq!(duration(&(&text).into()), Some(Duration::from_millis(ms)), "{text}");
+        assert_eq!(positive(&(&text).into()), Ok(Duration::from_millis(ms)), "{text}");
     }
     for wrong in [
         json!("-5s"),
         json!("0"),
-        json!("5 weeks"),
+        json!("5 months"),
         json!("400d"),
         json!(null),
         json!(""),
     ] {
-        assert_eq!(duration(&(&wrong).into()), None, "{wrong}");
+        assert_eq!(positive(&(&wrong).into()).ok(), None, "{wrong}");
     }
 }
 
