@@ -11,14 +11,15 @@ use db::{Database, Transaction};
 use error::{Error, Result};
 use expr::Json;
 use jobs::claim::claim;
-use jobs::{SettleError, TaskHandler};
+use jobs::{NEVER, SettleError, TaskHandler, queue};
 use outbound::{Outbound, Rules};
 use serde_json::json;
 use workflow_api::WorkflowStatus;
+use workflow_document::definition::Definition;
 
 use crate::callbacks::CallbackTokens;
 use crate::client::ServiceClient;
-use crate::engine::{Engine, start};
+use crate::engine::{Engine, definitions, start};
 use crate::model::attempt::AttemptResult;
 use crate::model::event::Purpose;
 use crate::model::start_request::StartRequest;
@@ -34,7 +35,20 @@ enum Mistake {
     CallsTooEarly,
     /// A call without an answer counts as one that did nothing.
     UndoesTooEarly,
+    /// The jobs of this kind, orders or reports, are queued only in a transaction after the one that causes them.
+    SendsLater(&'static str),
 }
+
+/// What a workflow does before its last step is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Story {
+    Calls,
+    Items,
+    Child,
+}
+
+/// How often each step was done and undone, and the statuses of the workflows, the root first.
+type Outcome = (BTreeMap<(String, bool), usize>, Vec<WorkflowStatus>);
 
 /// The calls that took effect, by idempotency key: the step, and whether the call was an undo.
 #[derive(Debug, Default)]
@@ -74,6 +88,7 @@ struct Program<'a> {
     transactions: Transactions<'a>,
     worker: Arc<Worker>,
     services: &'a mut Shop,
+    story: Story,
     mistake: Mistake,
     /// The time continues across crashes.
     now: &'a mut Timestamp,
@@ -83,8 +98,8 @@ impl Program<'_> {
     /// Starts the workflow, unless that was done, and carries it out.
     async fn run(&mut self) -> Result<(), Died> {
         self.transactions.write(testing::requeue_running).await?.unwrap();
-        let engine = Arc::clone(&self.worker.engine);
-        let start = move |tx: &mut dyn Transaction| start(&engine, tx);
+        let (engine, story) = (Arc::clone(&self.worker.engine), self.story);
+        let start = move |tx: &mut dyn Transaction| start(&engine, tx, story);
         if self.mistake == Mistake::CallsTooEarly {
             self.call_before(start.clone()).await;
         }
@@ -113,10 +128,23 @@ impl Program<'_> {
                     _ => None,
                 };
                 let (worker, run) = (Arc::clone(&self.worker), Arc::new((task, result.map(Attempt::from))));
-                let record = move |tx: &mut dyn Transaction| worker.record(tx, &job, &run.0, Some(&run.1), now);
+                let mistake = self.mistake;
+                let record = move |tx: &mut dyn Transaction| {
+                    worker.record(tx, &job, &run.0, Some(&run.1), now)?;
+                    match mistake {
+                        Mistake::SendsLater(kind) => Ok(testing::withhold(tx, kind)?),
+                        _ => Ok(Vec::new()),
+                    }
+                };
                 match self.transactions.write(record).await? {
+                    Ok(withheld) => {
+                        for id in withheld {
+                            let send = move |tx: &mut dyn Transaction| queue::replay(tx, &id, now, NEVER);
+                            self.transactions.write(send).await?.unwrap();
+                        }
+                    }
                     // `Lost` is right when the first, unanswered try took effect.
-                    Ok(_) | Err(SettleError::Lost) => {}
+                    Err(SettleError::Lost) => {}
                     Err(error) => panic!("{error}"),
                 }
             }
@@ -141,21 +169,40 @@ impl Program<'_> {
 }
 
 /// Starts the workflow under one key. True if it is new.
-fn start(engine: &Engine, tx: &mut dyn Transaction) -> Result<bool> {
+fn start(engine: &Engine, tx: &mut dyn Transaction, story: Story) -> Result<bool> {
     let step = |id: &str, before: &[&str]| {
         json!({ "id": id, "service": "shop", "action": id, "depends_on": before, "retry": { "max_attempts": 1 },
             "compensate": { "action": format!("undo-{id}") } })
     };
-    let document =
-        json!({ "id": "buy", "steps": [step("reserve", &[]), step("pay", &["reserve"]), step("ship", &["pay"])] });
+    let steps = match story {
+        Story::Calls => json!([step("reserve", &[]), step("pay", &["reserve"]), step("ship", &["pay"])]),
+        Story::Items => {
+            let each = json!({ "id": "each", "for_each": ["a", "b", "c"], "max_parallel": 2, "service": "shop",
+                "action": "${item}", "compensate": { "action": "undo-${item}" } });
+            json!([each, step("ship", &["each"])])
+        }
+        Story::Child => {
+            let child = json!({ "id": "child", "steps": [step("a", &[]), step("b", &["a"])] }).into();
+            definitions::add(
+                engine,
+                tx,
+                &"o".into(),
+                &Definition::new(&child)?,
+                &child,
+                Timestamp::EPOCH,
+            )?;
+            json!([{ "id": "child", "type": "workflow", "workflow": "child" }, step("ship", &["child"])])
+        }
+    };
+    let document = json!({ "id": "buy", "timeout": "2d", "steps": steps });
     let request = StartRequest::new(document.into(), "once".to_owned(), Chain::default())?;
     let (_, is_new) = start::requested(engine, tx, &"o".into(), &request, Timestamp::EPOCH)?;
     Ok(is_new)
 }
 
-/// Injects `fault` into transaction `at`, then lets a second program finish. Returns the services' ledger, and whether the first
+/// Injects `fault` into transaction `at`, then lets a second program finish. Returns the outcome, and whether the first
 /// program ended before it reached the fault.
-async fn ledger_after(fault: Option<Fault>, at: usize, mistake: Mistake) -> (BTreeMap<(String, bool), usize>, bool) {
+async fn outcome_after(story: Story, fault: Option<Fault>, at: usize, mistake: Mistake) -> (Outcome, bool) {
     let dir = tempfile::tempdir().unwrap();
     let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
     let mut services = Shop::default();
@@ -176,6 +223,7 @@ async fn ledger_after(fault: Option<Fault>, at: usize, mistake: Mistake) -> (BTr
             },
             worker: Arc::clone(&worker),
             services: &mut services,
+            story,
             mistake,
             now: &mut now,
         };
@@ -184,19 +232,20 @@ async fn ledger_after(fault: Option<Fault>, at: usize, mistake: Mistake) -> (BTr
         assert!(fault.is_some() || ended);
     }
     let statuses = db.read(testing::statuses).await.unwrap();
-    assert_eq!(statuses, [WorkflowStatus::Failed], "{fault:?} {at}");
-    (services.ledger(), reached_the_end)
+    ((services.ledger(), statuses), reached_the_end)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn services_have_done_the_same_wherever_the_program_dies() {
-    let (expected, _) = ledger_after(None, 0, Mistake::None).await;
-    let once = |step: &str| [((step.to_owned(), false), 1), ((step.to_owned(), true), 1)];
-    assert_eq!(expected, once("reserve").into_iter().chain(once("pay")).collect());
+/// Checks that each of `steps` is done and undone once, and each of the `children` ends cancelled, wherever the program dies.
+async fn survives_each_crash(story: Story, steps: &[&str], children: usize) {
+    let ledger = steps
+        .iter()
+        .flat_map(|&step| [false, true].map(|is_undo| ((step.to_owned(), is_undo), 1)));
+    let statuses = [vec![WorkflowStatus::Failed], vec![WorkflowStatus::Cancelled; children]];
+    let expected: Outcome = (ledger.collect(), statuses.concat());
     for fault in [Fault::DiesBefore, Fault::DiesAfter, Fault::AnswerLost] {
         for at in 0.. {
-            let (ledger, reached_the_end) = ledger_after(Some(fault), at, Mistake::None).await;
-            assert_eq!(ledger, expected, "{fault:?} {at}");
+            let (outcome, reached_the_end) = outcome_after(story, Some(fault), at, Mistake::None).await;
+            assert_eq!(outcome, expected, "{fault:?} {at}");
             if reached_the_end {
                 assert!(at > 10, "{at}");
                 break;
@@ -206,13 +255,43 @@ async fn services_have_done_the_same_wherever_the_program_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn this_test_finds_engines_that_call_or_undo_too_early() {
-    let (expected, _) = ledger_after(None, 0, Mistake::None).await;
-    for mistake in [Mistake::CallsTooEarly, Mistake::UndoesTooEarly] {
-        let mut is_found = false;
-        for at in 0..20 {
-            is_found |= ledger_after(Some(Fault::DiesBefore), at, mistake).await.0 != expected;
+async fn services_have_done_the_same_wherever_the_program_dies() {
+    survives_each_crash(Story::Calls, &["reserve", "pay"], 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn items_have_done_the_same_wherever_the_program_dies() {
+    survives_each_crash(Story::Items, &["a", "b", "c"], 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_child_has_done_the_same_wherever_the_program_dies() {
+    survives_each_crash(Story::Child, &["a", "b"], 1).await;
+}
+
+/// Whether a crash in one of the first transactions shows a mistake.
+async fn finds(story: Story, mistake: Mistake) -> bool {
+    let (expected, _) = outcome_after(story, None, 0, Mistake::None).await;
+    if matches!(mistake, Mistake::SendsLater(_)) {
+        let (outcome, _) = outcome_after(story, None, 0, mistake).await;
+        assert_eq!(outcome, expected, "only a crash shows it");
+    }
+    for at in 0..40 {
+        if outcome_after(story, Some(Fault::DiesBefore), at, mistake).await.0 != expected {
+            return true;
         }
-        assert!(is_found, "{mistake:?}");
+    }
+    false
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn this_test_finds_engines_that_call_or_undo_too_early_or_send_too_late() {
+    for (story, mistake) in [
+        (Story::Calls, Mistake::CallsTooEarly),
+        (Story::Calls, Mistake::UndoesTooEarly),
+        (Story::Items, Mistake::SendsLater("report")),
+        (Story::Child, Mistake::SendsLater("order")),
+    ] {
+        assert!(finds(story, mistake).await, "{story:?} {mistake:?}");
     }
 }

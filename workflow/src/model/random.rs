@@ -1,5 +1,6 @@
 //! Random workflows with services that fail in every way. What was charged and what was refunded must agree in the end,
-//! and no step starts before its ancestors have ended, also after a retry.
+//! and no step starts before its ancestors have ended, also after a retry. `children/random.rs` does the same for `for_each` and
+//! child workflows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +19,10 @@ use super::state::State;
 use workflow_document::definition::Definition;
 
 /// A sequence of random choices. Once it is used up, everything succeeds.
-struct Tape<'a>(std::slice::Iter<'a, u8>);
+pub(super) struct Tape<'a>(pub(super) std::slice::Iter<'a, u8>);
 
 impl Tape<'_> {
-    fn choose(&mut self, options: usize) -> usize {
+    pub(super) fn choose(&mut self, options: usize) -> usize {
         usize::from(self.0.next().copied().unwrap_or(0)) % options
     }
 }

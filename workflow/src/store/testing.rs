@@ -26,5 +26,13 @@ pub(crate) fn requeue_running(tx: &mut dyn Transaction) -> Result<u64, DbError> 
 }
 
 pub(crate) fn statuses(tx: &mut dyn Transaction) -> Result<Vec<WorkflowStatus>, DbError> {
-    tx.query_as("SELECT status FROM workflows", &[])
+    tx.query_as("SELECT status FROM workflows ORDER BY parent_id IS NOT NULL, item", &[])
+}
+
+/// Takes the waiting jobs of a kind out of the queue until they are replayed, and returns their ids.
+pub(crate) fn withhold(tx: &mut dyn Transaction, kind: &str) -> Result<Vec<String>, DbError> {
+    tx.query_as(
+        "UPDATE jobs SET state = $1 WHERE state = $2 AND kind = $3 RETURNING id",
+        params![JobState::Dead, JobState::Waiting, kind],
+    )
 }
