@@ -1,6 +1,5 @@
 //! The example workflows (`workflow/examples`), started as a reader of the manual starts them.
 
-use std::path::PathBuf;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
@@ -14,6 +13,8 @@ use crate::system::{body, client, send, turn};
 
 /// Two flights of a few kilometres at the demo's speed take half of this.
 const DONE_WITHIN: Duration = Duration::from_secs(120);
+
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../workflow/examples");
 
 struct Shell {
     lb: String,
@@ -34,13 +35,22 @@ impl Shell {
     }
 
     async fn start(&self, example: &str, input: &Value, flags: &[&str]) -> (Option<i32>, String) {
-        let file = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-            .join("../workflow/examples")
-            .join(example);
-        let input = input.to_string();
-        let args = ["workflow", "start", file.to_str().expect("UTF-8"), "--input", &input];
+        let (file, input) = (format!("{EXAMPLES}/{example}"), input.to_string());
+        let args = ["workflow", "start", &file, "--input", &input];
         self.run(&[&args[..], flags].concat()).await
     }
+
+    /// Runs `dronedispatch workflow ARGS`, which must end with this exit code.
+    async fn workflow(&self, code: i32, args: &[&str]) -> String {
+        let (ended, shown) = self.run(&[&["workflow"], args].concat()).await;
+        assert_eq!(ended, Some(code), "{args:?}: {shown}");
+        shown
+    }
+}
+
+#[track_caller]
+fn assert_shows(shown: &str, parts: &[&str]) {
+    assert!(parts.iter().all(|part| shown.contains(part)), "{parts:?}: {shown}");
 }
 
 fn point(lat: f64, lon: f64) -> Value {
@@ -118,6 +128,90 @@ async fn the_examples_fly_wait_for_people_and_refund() {
     assert!(payments.wait().await.expect("it ends").success());
     let services = body(send(http.get(format!("{}/api/v1/services", up.lb))).await).await;
     assert!(!services.to_string().contains("payments"), "{services}");
+    up.stop();
+}
+
+#[tokio::test]
+async fn five_parcels_are_checked_stored_approved_and_delivered() {
+    let _turn = turn().await;
+    let data = tempfile::tempdir().expect("a temporary folder");
+    let (file, input) = (
+        format!("{EXAMPLES}/five-parcels.yaml"),
+        format!("@{EXAMPLES}/five-parcels.input.yaml"),
+    );
+    let text = std::fs::read_to_string(&file).expect("the example");
+    let typos = [
+        ("> input.limit", "> input.limt"),
+        ("depends_on: [order]", "depend_on: [order]"),
+    ];
+    let mistyped = typos
+        .iter()
+        .fold(text.clone(), |text, (right, wrong)| text.replace(right, wrong));
+    let first_try = data.path().join("first-try.yaml");
+    std::fs::write(&first_try, mistyped).expect("a file");
+    let first_try = first_try.to_str().expect("UTF-8");
+    let [first, second] = typos.map(|(right, _)| {
+        let index = text.lines().position(|line| line.contains(right)).expect("a line");
+        format!("{first_try}:{}:", index + 1)
+    });
+    let findings = [&*first, &second, "limit", "depends_on"];
+    let offline = Shell {
+        lb: "http://127.0.0.1:0".to_owned(),
+    };
+    assert_shows(&offline.workflow(1, &["check", first_try]).await, &findings);
+    offline
+        .workflow(0, &["check", "--strict", &file, "--input", &input])
+        .await;
+
+    let mut up = Up::start(&data.path().join("data"), &["--orders", "none"]);
+    let shell = Shell { lb: up.lb.clone() };
+    assert_shows(&shell.workflow(2, &["store", first_try]).await, &findings);
+    assert_shows(
+        &shell.workflow(0, &["store", "--draft", &file]).await,
+        &["version 1 is draft"],
+    );
+    let start = ["start", "--definition", "five-parcels", "--input", &input, "--detach"];
+    shell.workflow(2, &start).await;
+    shell
+        .workflow(0, &["definitions", "activate", "five-parcels", "1"])
+        .await;
+    assert_shows(&shell.workflow(0, &["definitions"]).await, &["five-parcels", "active"]);
+    let plan = shell
+        .workflow(0, &["start", &file, "--input", &input, "--dry-run"])
+        .await;
+    assert_shows(&plan, &["\"limit\":5", "nothing was started"]);
+    assert_eq!(shell.workflow(0, &["list"]).await, "");
+    let id = shell
+        .workflow(0, &[&start[..], &["--data-subject", "c-1"]].concat())
+        .await;
+    let id = id.trim();
+
+    let question = "Fly the printer of order A-1042? It weighs 6 kg.";
+    wait_until(DONE_WITHIN, "it asks", async || {
+        shell.workflow(0, &["approvals"]).await.contains(question)
+    })
+    .await;
+    let approvals = shell.workflow(0, &["approvals"]).await;
+    let commands: Vec<_> = approvals.lines().filter(|line| line.ends_with(" approve")).collect();
+    assert_eq!(commands.len(), 1, "{approvals}");
+    let status = shell.workflow(0, &["status", id]).await;
+    assert_shows(&status, &["parcels[2].approve", question, commands[0]]);
+    let words: Vec<_> = commands[0]
+        .split_whitespace()
+        .skip_while(|word| *word != "decide")
+        .collect();
+    shell.workflow(0, &words).await;
+    assert_shows(&shell.workflow(0, &["watch", id]).await, &["5 of 5 completed"]);
+    let delivered = send(client().get(format!("{}/deliveries?status=delivered", up.lb))).await;
+    assert_eq!(body(delivered).await["items"].as_array().map(Vec::len), Some(5));
+
+    assert_shows(&shell.workflow(0, &["list", "--business-key", "A-1042"]).await, &[id]);
+    assert_shows(&shell.workflow(0, &["items", id, "parcels"]).await, &[words[1]]);
+    let order = shell.workflow(0, &["step", words[1], "order"]).await;
+    assert_shows(&order, &["attempt 1: call", "gateway POST", "response 20"]);
+    assert_shows(&shell.workflow(0, &["export", "c-1"]).await, &[id, "printer"]);
+    shell.workflow(0, &["erase", "c-1"]).await;
+    assert!(!shell.workflow(0, &["export", "c-1"]).await.contains("printer"));
     up.stop();
 }
 

@@ -8,7 +8,7 @@
 //! - [`ring`]: adds, removes and replaces nodes of the KV.
 //! - [`slo`]: checks service level objectives. [`slo_watch`]: requests, errors and percentiles per interval.
 //! - [`receive`]: a receiver of webhooks. [`webhooks`]: their destinations, messages, rules and subscriptions.
-//! - [`workflow`]: starts and watches workflows.
+//! - [`workflow`]: checks, stores, starts and follows workflows.
 //! - [`top`]: the main figures of the dashboard in a terminal. [`alerts`]: what is wrong now.
 //! - [`ports`]: where the services listen. [`compose`]: calls Compose. [`gateway`]: reads from a gateway. [`screen`]:
 //!   output.
@@ -24,6 +24,8 @@ pub mod fleet;
 pub mod gateway;
 pub mod keys;
 pub mod kv;
+mod output;
+mod paths;
 mod pieces;
 pub mod ports;
 pub mod receive;

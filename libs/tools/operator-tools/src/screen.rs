@@ -90,6 +90,12 @@ pub fn complain(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
+/// Like [`complain`], for lines whose columns matter, so they are not wrapped.
+pub(crate) fn complain_verbatim(lines: &str) {
+    // If standard error is closed, nobody would read them anyway.
+    let _ = writeln!(io::stderr(), "{}", visible(lines));
+}
+
 /// Whether this is the error of [`print`] for a closed pipe, as `head` causes.
 #[must_use]
 pub fn is_closed(error: &anyhow::Error) -> bool {

@@ -7,12 +7,12 @@ use api_common::{Pagination, nearest};
 use distributor_api::DestinationId;
 use expr::Json;
 use http_client::{Client, Credentials, Error, Method, StatusCode, Url};
-use kv_api::encode_key;
 use serde::Deserialize;
 use service::http::WARNING_HEADER;
 use service::settings::exit_with;
 use service::visible::visible_in_line;
 
+use crate::paths::with_query;
 use crate::{gateway, screen};
 
 /// How long a response may take.
@@ -51,24 +51,6 @@ impl Scope {
         if self.is_given() {
             exit_with("--all-tenants and --tenant belong after `list` or `show`; other commands use the key's tenant");
         }
-    }
-}
-
-/// A path with the parameters that have a value.
-pub(super) fn with_query(path: &str, parameters: &[(&str, Option<&str>)]) -> String {
-    let given = parameters
-        .iter()
-        .filter_map(|(name, value)| Some(format!("{name}={}", encode_key((*value)?))));
-    let query = given.collect::<Vec<_>>().join("&");
-    format!("{path}{}{query}", if query.is_empty() { "" } else { "?" })
-}
-
-/// Value parser: a name or id that becomes a segment of a path.
-pub(super) fn name(text: &str) -> Result<String, &'static str> {
-    match text {
-        // URLs resolve dots even if they are encoded.
-        "" | "." | ".." => Err("a name or an id is expected"),
-        _ => Ok(text.to_owned()),
     }
 }
 

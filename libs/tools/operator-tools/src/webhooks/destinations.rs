@@ -10,9 +10,10 @@ use expr::Json;
 use http_client::Method;
 use service::secrets::Hidden;
 
-use super::api::{Api, Scope, with_query};
+use super::api::{Api, Scope};
 use super::fields::{self, Body, Fields};
-use super::output::{Column, OWNER, Output, details, inline, table};
+use crate::output::{Column, OWNER, Output, details, inline, table};
+use crate::paths::with_query;
 use crate::screen;
 
 const COLUMNS: [Column; 7] = [

@@ -16,9 +16,10 @@ use kv_api::encode_key;
 use service::clock::{Clock, Timestamp};
 use service::visible::{visible, visible_in_line};
 
-use super::api::{Api, is_not_found, name, with_query};
+use super::api::{Api, is_not_found};
 use super::destinations::path_of;
-use super::output::{Column, Output, details, inline, table};
+use crate::output::{Column, Output, details, inline, table};
+use crate::paths::{name, with_query};
 use crate::screen;
 
 /// How often `test` looks at its message. This is well below a tenant's rate limit.

@@ -3,13 +3,11 @@
 //! - `destinations`, `messages`, `stored` (rules and subscriptions): the subcommands, each with its arguments
 //! - `api`: requests and their errors
 //! - `fields`: the flags that build a request's body
-//! - `output`: tables and details, safe for a terminal
 
 mod api;
 mod destinations;
 mod fields;
 mod messages;
-mod output;
 mod stored;
 
 use std::process::ExitCode;
@@ -19,8 +17,8 @@ use service::auth::ClientArgs;
 use service::settings::exit_with;
 
 use self::api::{Api, Scope};
-use self::output::Output;
 use crate::keys::SecretSource;
+use crate::output::Output;
 use crate::ports::{self, PortBase};
 use crate::{ended, run};
 

@@ -6,9 +6,10 @@ use expr::Json;
 use http_client::Method;
 use kv_api::encode_key;
 
-use super::api::{Api, Scope, is_not_found, name, with_query};
+use super::api::{Api, Scope, is_not_found};
 use super::fields::Fields;
-use super::output::{Column, OWNER, Output, details, inline, table};
+use crate::output::{Column, OWNER, Output, details, inline, table};
+use crate::paths::{name, with_query};
 
 /// How the API stores a kind of thing.
 #[derive(Debug)]

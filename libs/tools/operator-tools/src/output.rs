@@ -1,4 +1,4 @@
-//! Prints responses. Receivers and users wrote much of the text, so every value is escaped and stays in its line, also in a pipe.
+//! Prints responses. Services and users wrote much of the text, so every value is escaped and stays in its line, also in a pipe.
 
 use expr::Json;
 use serde_json::Value;
@@ -6,30 +6,37 @@ use service::visible::visible_in_line;
 
 use crate::screen;
 
-/// Most characters in a cell of a table. `show` and `message` print whole values.
+/// Most characters in a cell of a table. [`details`] prints whole values.
 const CELL_MAX: usize = 100;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Output {
-    pub(super) is_json: bool,
+pub(crate) struct Output {
+    pub(crate) is_json: bool,
 }
 
 impl Output {
     /// Prints the response as JSON, or else `text`.
-    pub(super) fn print(self, response: &Json, text: &str) -> anyhow::Result<()> {
+    pub(crate) fn print(self, response: &Json, text: &str) -> anyhow::Result<()> {
         let text = if self.is_json { &response.to_string() } else { text };
         Ok(screen::answer(&format!("{}\n", text.trim_end()))?)
     }
 }
 
+/// Prints a response's list of warnings to standard error.
+pub(crate) fn warn(warnings: &Json) {
+    for warning in warnings.as_array().into_iter().flatten() {
+        screen::complain(&format!("warning: {}", inline(warning)));
+    }
+}
+
 /// A column of a table: its heading, and the JSON Pointer to its field.
-pub(super) type Column = (&'static str, &'static str);
+pub(crate) type Column = (&'static str, &'static str);
 
 /// The columns that a list of other tenants' rows begins with.
-pub(super) const OWNER: [Column; 2] = [("tenant", "/tenant"), ("created_by", "/created_by/name")];
+pub(crate) const OWNER: [Column; 2] = [("tenant", "/tenant"), ("created_by", "/created_by/name")];
 
 /// Rows as a table. Without any, it says that there is no `what`.
-pub(super) fn table(what: &str, rows: &[Json], columns: &[Column]) -> String {
+pub(crate) fn table(what: &str, rows: &[Json], columns: &[Column]) -> String {
     if rows.is_empty() {
         return format!("no {what}");
     }
@@ -42,7 +49,8 @@ pub(super) fn table(what: &str, rows: &[Json], columns: &[Column]) -> String {
     screen::table(&rows.iter().map(cells).collect::<Vec<_>>(), &headings)
 }
 
-fn cell(value: &Json) -> String {
+/// A value as text of limited length, not yet escaped.
+pub(crate) fn cell(value: &Json) -> String {
     let text = match value {
         Json::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join(","),
         value => plain(value),
@@ -62,12 +70,12 @@ fn plain(value: &Json) -> String {
 }
 
 /// A value as part of a line.
-pub(super) fn inline(value: &Json) -> String {
+pub(crate) fn inline(value: &Json) -> String {
     visible_in_line(&plain(value)).into_owned()
 }
 
 /// An object with one line for each field that has a value, named by its path. Those below `first` come first, in that order.
-pub(super) fn details(object: &Json, first: &[&str], omitted: &[&str]) -> String {
+pub(crate) fn details(object: &Json, first: &[&str], omitted: &[&str]) -> String {
     fn collect(path: &str, value: &Json, lines: &mut Vec<(String, String)>) {
         match value {
             Json::Object(fields) => {
