@@ -166,7 +166,9 @@ impl AdminArgs {
 }
 
 fn seconds(text: &str) -> Result<u64, String> {
-    let time = text::time::duration_ms(text).and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+    let time = expr::duration_ms(text)
+        .ok()
+        .and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
     time.map(|time| time.as_secs())
         .ok_or_else(|| "a time such as 30m, 12h or 90d is expected".to_owned())
 }

@@ -248,7 +248,7 @@ async fn test(api: &Api, output: Output, destination: &str, wait: Duration) -> a
 /// Value parser: a time as the API takes it. A length of time counts back from now.
 fn time(text: &str) -> Result<String, &'static str> {
     const EXPECTED: &str = "a day such as 2026-12-01, an RFC 3339 time, or a time ago such as 2h is expected";
-    match text::time::duration_ms(text) {
+    match expr::duration_ms(text).ok() {
         // A bare number could be a year, a day without hyphens, or Unix seconds.
         Some(_) if !text.ends_with(char::is_alphabetic) => Err(EXPECTED),
         Some(ms) => {
