@@ -200,7 +200,8 @@ impl<H: Handler> Worker<H> {
                 shutdown: &shutdown,
                 job: &place.job,
                 turn: self.isolation.admit(&self.db, &place.job).await,
-                follow_up_claim: format!("{crew}/after {}", place.job.id),
+                // Ids are reused. A lost run requeues what was claimed under this name, which must not be another run's follow-up.
+                follow_up_claim: format!("{crew}/after {:016x}", rand::random::<u64>()),
             };
             let Some(recorded) = run.complete().await else { return };
             place.is_lane_up = recorded.is_lane_up;
