@@ -4,7 +4,7 @@ import { timeOf } from "/dashboard/api.js";
 import { el, Keyed, setText } from "/dashboard/dom.js";
 import { duration } from "/dashboard/format.js";
 import { pretty } from "/dashboard/view-api.js";
-import { setLine, setState } from "/dashboard/view-parts.js";
+import { setLine, setState, verbatim } from "/dashboard/view-parts.js";
 import { dataBox, named, word, worded } from "/dashboard/workflows-parts.js";
 
 /** A request or a response as HTTP writes it. */
@@ -18,7 +18,7 @@ const requestText = (request) => request && message(`${request.method} ${request
 const responseText = (response) => response && message(`HTTP ${response.status}`, response);
 
 function makeAttempt() {
-  const view = { name: el("strong"), badge: el("span", { class: "badge" }), time: el("span", { class: "muted" }) };
+  const view = { name: el("strong"), badge: verbatim("span", { class: "badge" }), time: el("span", { class: "muted" }) };
   Object.assign(view, { error: el("p", { lang: "en", class: "flow-error" }), request: dataBox("request"), response: dataBox("response") });
   const summary = el("summary", {}, view.name, " ", view.badge, " ", view.time);
   view.root = el("li", { "data-testid": "attempt" }, el("details", { class: "flow-fold" }, summary, view.error, view.request.root, view.response.root));

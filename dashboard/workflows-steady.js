@@ -16,13 +16,11 @@ function setSlack(top, bottom) {
 
 export const removeSlack = () => setSlack(0, 0);
 
-/** Runs `update`, and scrolls by as much as that has moved the control. */
-export function steadily(update) {
-  const control = view.querySelector(":is(button, a, summary, select, input):hover");
-  const before = control?.getBoundingClientRect().top;
-  update();
-  if (!control?.checkVisibility()) return removeSlack();
-  const moved = () => Math.round(control.getBoundingClientRect().top - before);
+const pointedAt = () => view.querySelector(":is(button, a, summary, select, input):hover");
+
+/** Scrolls until `control` is at `top` in the window again. */
+function putBack(control, top) {
+  const moved = () => Math.round(control.getBoundingClientRect().top - top);
   if (moved()) scrollBy(0, moved());
   if (moved() < 0) setSlack(slack.top - moved(), slack.bottom);
   if (moved() > 0) {
@@ -30,6 +28,25 @@ export function steadily(update) {
     scrollBy(0, moved());
   }
 }
+
+/** Runs `update`, and scrolls by as much as that has moved the control. */
+export function steadily(update) {
+  const control = pointedAt();
+  const top = control?.getBoundingClientRect().top;
+  update();
+  if (control?.checkVisibility()) putBack(control, top);
+  else removeSlack();
+}
+
+// The outage banner lies above the view, and comes and goes by itself.
+const banner = byId("trouble");
+const bannerSpace = () => banner.offsetHeight && banner.getBoundingClientRect().bottom - banner.previousElementSibling.getBoundingClientRect().bottom;
+let knownSpace = bannerSpace();
+new ResizeObserver(() => {
+  const [control, grown] = [pointedAt(), bannerSpace() - knownSpace];
+  knownSpace += grown;
+  if (control) putBack(control, control.getBoundingClientRect().top - grown);
+}).observe(banner);
 
 /** A function that reads, and shows the newest response steadily. */
 export const live = (read, show) => newestOnly(read, (response) => steadily(() => show(response)));
