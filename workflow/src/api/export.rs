@@ -4,12 +4,14 @@ use db::Transaction;
 use error::{Error, Result};
 use service::http::Json;
 use uuid::Uuid;
-use workflow_api::privacy::{Export, ExportRequest};
+use workflow_api::WorkflowId;
+use workflow_api::privacy::{Export, ExportRequest, StepAttempts};
 
 use super::app::{AppState, JsonResult, Owner};
 use super::paging::unknown_cursor;
-use super::workflows::read_details;
+use super::workflows::{load, read_details};
 use crate::engine::Engine;
+use crate::engine::attempts::Calls;
 use crate::model::keys::key;
 use crate::store::privacy::{self, Person};
 
@@ -54,6 +56,7 @@ fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &Afte
     let mut export = Export {
         data_subject: person.data_subject.clone(),
         workflows: Vec::new(),
+        attempts: Vec::new(),
         events: Vec::new(),
         next: None,
     };
@@ -68,8 +71,12 @@ fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &Afte
             return Ok(export);
         }
         let workflow = read_details(engine, tx, &person.owner, &mention.id)?;
-        bytes += serde_json::to_vec(&workflow).map_err(Error::internal)?.len();
+        let attempts = attempts(engine, tx, person, &mention.id)?;
+        bytes += serde_json::to_vec(&(&workflow, &attempts))
+            .map_err(Error::internal)?
+            .len();
         export.workflows.push(workflow);
+        export.attempts.extend(attempts);
     }
     export.events = privacy::events(tx, &engine.vault, person, after_event, EVENTS_MAX + 1)?;
     if export.events.len() > EVENTS_MAX {
@@ -78,4 +85,24 @@ fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &Afte
         export.next = last.map(|last| serde_json::json!([last.event, last.id]).to_string());
     }
     Ok(export)
+}
+
+/// The attempts of those steps of a workflow that have any.
+fn attempts(engine: &Engine, tx: &mut dyn Transaction, person: &Person, id: &WorkflowId) -> Result<Vec<StepAttempts>> {
+    let (row, definition) = load(engine, tx, &person.owner, id)?;
+    let calls = Calls {
+        engine,
+        row: &row,
+        definition: &definition,
+    };
+    let mut all = Vec::new();
+    for (number, step) in definition.steps.iter().enumerate() {
+        let attempts = calls.attempts(tx, number)?;
+        all.extend((!attempts.is_empty()).then(|| StepAttempts {
+            workflow_id: id.clone(),
+            step: step.id.clone(),
+            attempts,
+        }));
+    }
+    Ok(all)
 }

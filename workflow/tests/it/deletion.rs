@@ -4,6 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use service::testing::eventually;
 use workflow_api::WorkflowStatus::Completed;
+use workflow_api::approvals::ApprovalList;
 use workflow_api::privacy::Export;
 
 use super::program::Workflows;
@@ -138,4 +139,47 @@ async fn a_person_is_exported_and_erased() {
     assert_eq!(erase(false).await, json!([1, 1, []]));
     assert!(!workflows.stores(MARKER));
     assert_eq!(workflows.details(&other).await.data_subject.unwrap(), "8");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn items_and_child_workflows_are_approved_exported_and_erased_with_their_root() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    let send_bill = json!({ "id": "send", "service": "shop", "action": "bill", "parameters": "${input}" });
+    workflows.define(json!({ "id": "bill", "steps": [send_bill] })).await;
+    let ask = json!({ "id": "ask", "type": "human_task", "question": "Fly ${item} kg?" });
+    let document = json!({ "id": "order", "business_key": "A-1", "data_subject": "c-7", "input": { "to": MARKER, "kg": [9] },
+        "steps": [
+            { "id": "parcels", "for_each": "${input.kg}", "steps": [ask] },
+            { "id": "bill", "type": "workflow", "workflow": "bill", "input": { "to": "${input.to}" }, "depends_on": ["parcels"] },
+        ] });
+    let root = workflows.start_workflow(document).await.workflow_id;
+    let task = eventually("the item waits", async || {
+        let mut list: ApprovalList = workflows.get("/workflows/approvals").await;
+        list.items.pop()
+    })
+    .await;
+    assert_eq!(
+        json!([
+            task.task.question,
+            task.business_key,
+            task.item,
+            task.input["to"],
+            task.parent
+        ]),
+        json!(["Fly 9 kg?", "A-1", 9, MARKER, { "workflow_id": root, "step": "parcels", "index": 0 }])
+    );
+    let decide = format!("/workflows/{}/steps/ask/decide", task.workflow_id);
+    send(&workflows, &decide, json!({ "decision": "approve" })).await;
+    workflows.wait(&root, Completed).await;
+    for query in ["business_key=A-1".to_owned(), format!("parent={root}")] {
+        assert_eq!(workflows.list(&query).await.count, 2, "{query}");
+    }
+
+    let person = json!({ "data_subject": "c-7" });
+    let export = send(&workflows, "/workflows/export", person.clone()).await;
+    assert_eq!(export["workflows"].as_array().unwrap().len(), 3);
+    assert!(export["attempts"].to_string().contains(MARKER), "{export}");
+    assert_eq!(send(&workflows, "/workflows/erase", person).await["erased"], 1);
+    assert!(!workflows.stores(MARKER) && !workflows.stores("c-7"));
 }

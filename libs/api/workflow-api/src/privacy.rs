@@ -6,7 +6,8 @@ use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{EventId, LINE_PATTERN, WorkflowId};
+use crate::attempts::Attempt;
+use crate::ids::{EventId, LINE_PATTERN, StepId, WorkflowId};
 use crate::workflows::Details;
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -37,9 +38,18 @@ pub struct Export {
     pub data_subject: String,
     /// Items and child workflows have entries of their own.
     pub workflows: Vec<Details>,
+    /// The requests of their steps, with the responses.
+    pub attempts: Vec<StepAttempts>,
     pub events: Vec<ExportedEvent>,
     /// The `after` of the next page, or null on the last one.
     pub next: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct StepAttempts {
+    pub workflow_id: WorkflowId,
+    pub step: StepId,
+    pub attempts: Vec<Attempt>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
