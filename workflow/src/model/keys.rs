@@ -6,8 +6,6 @@ use expr::{Json, Template, Values};
 use serde::{Deserialize, Serialize};
 use workflow_document::definition::Definition;
 
-use super::state::State;
-
 /// Most characters of a value that an error quotes.
 const QUOTED_MAX: usize = 100;
 
@@ -37,35 +35,29 @@ impl Keys {
     pub(crate) fn is_empty(&self) -> bool {
         self.business_key.is_none() && self.data_subject.is_none()
     }
-}
 
-impl State {
     /// Fills in the missing keys from the document's templates. Returns warnings: a workflow also runs without a key.
-    pub(crate) fn fill_keys(&mut self, definition: &Definition) -> Vec<String> {
-        let (mut keys, mut warnings) = (std::mem::take(&mut self.keys), Vec::new());
+    pub(crate) fn fill(&mut self, definition: &Definition, input: &Json) -> Vec<String> {
+        let mut warnings = Vec::new();
         for (field, key, template) in [
-            ("business_key", &mut keys.business_key, &definition.business_key),
-            ("data_subject", &mut keys.data_subject, &definition.data_subject),
+            ("business_key", &mut self.business_key, &definition.business_key),
+            ("data_subject", &mut self.data_subject, &definition.data_subject),
         ] {
             let (None, Some(template)) = (&key, template) else {
                 continue;
             };
-            match render(field, template, self.input()) {
+            match render(field, template, input) {
                 Ok(text) => *key = Some(text),
                 Err(error) => warnings.push(format!("{field} of the document is ignored: {}", error.issue())),
             }
         }
-        self.keys = keys;
         warnings
     }
 
-    /// Like [`Self::fill_keys`], if the present keys come from a parent or an event: those of the workflow's own document win.
-    pub(crate) fn override_keys(&mut self, definition: &Definition) -> Vec<String> {
-        let inherited = std::mem::take(&mut self.keys);
-        let warnings = self.fill_keys(definition);
-        self.keys.business_key = self.keys.business_key.take().or(inherited.business_key);
-        self.keys.data_subject = self.keys.data_subject.take().or(inherited.data_subject);
-        warnings
+    /// Takes the missing keys from a parent or an event.
+    pub(crate) fn inherit(&mut self, from: Self) {
+        self.business_key = self.business_key.take().or(from.business_key);
+        self.data_subject = self.data_subject.take().or(from.data_subject);
     }
 }
 

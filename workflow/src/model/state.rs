@@ -124,6 +124,19 @@ impl State {
         &self.input.json
     }
 
+    /// Fills in the missing keys from the document's templates, and returns warnings.
+    pub(crate) fn fill_keys(&mut self, definition: &Definition) -> Vec<String> {
+        self.keys.fill(definition, &self.input.json)
+    }
+
+    /// Like [`Self::fill_keys`], if the present keys come from a parent or an event: those of the workflow's own document win.
+    pub(crate) fn override_keys(&mut self, definition: &Definition) -> Vec<String> {
+        let inherited = std::mem::take(&mut self.keys);
+        let warnings = self.fill_keys(definition);
+        self.keys.inherit(inherited);
+        warnings
+    }
+
     /// Exchanges the input and the steps, for the store, which keeps large ones apart.
     pub(crate) fn replace_body(&mut self, body: Body) -> Body {
         Body {
