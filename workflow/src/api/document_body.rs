@@ -39,8 +39,7 @@ impl<S: Send + Sync> FromRequest<S> for DocumentBody {
         let may_be_joined = !bytes.contains(&b'\n') && !bytes.trim_ascii_start().starts_with(b"{");
         Ok(Self(located.map_err(|mut error| {
             if may_be_joined {
-                error.message +=
-                    ". The body has no line breaks: curl -d @FILE removes them, --data-binary @FILE does not";
+                error.message += ". The body has no line breaks; send a file with curl --data-binary, not -d";
             }
             error
         })))

@@ -11,6 +11,8 @@ use crate::wording::{quoted, suggestion};
 
 /// Most names that an error lists.
 const LISTED_MAX: usize = 20;
+/// Longest path of a string that a finding keeps, in bytes. Beyond it, the finding points into the whole field.
+const BELOW_MAX: usize = 1_000;
 /// The filters that are suggested for a misspelt one.
 const FILTERS: &str = "abs batch bool capitalize default dictsort first float int items join last length list lower map max min \
     reject rejectattr replace reverse round seconds select selectattr slice sort split string sum title tojson trim unique upper urlencode";
@@ -131,7 +133,8 @@ pub(super) fn template(
 ) -> Result<Template> {
     let errors_before = fields.error_count();
     for_each_string(json, &mut String::new(), &mut |below, text| {
-        for (written, expression) in placeholders(text) {
+        let below = if below.len() <= BELOW_MAX { below } else { "" };
+        for (written, expression) in placeholders(text).take_while(|_| !fields.has_enough_errors()) {
             let site = Site {
                 fields,
                 field,

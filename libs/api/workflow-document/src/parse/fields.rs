@@ -1,6 +1,6 @@
 //! Typed access to the fields of a document. Every error and warning names the field, and the step that it belongs to.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(super) struct Context {
     /// The paths below `input` that expressions read.
     pub(super) input_paths: RefCell<BTreeSet<Path>>,
     pub(super) references: RefCell<Vec<Reference>>,
+    pub(super) unknown_names: Cell<usize>,
 }
 
 impl Context {
@@ -45,6 +46,7 @@ impl Context {
             input: OnceCell::new(),
             input_paths: RefCell::default(),
             references: RefCell::default(),
+            unknown_names: Cell::new(0),
         }
     }
 }
@@ -142,7 +144,7 @@ impl<'a> Fields<'a> {
 
     /// Whether further errors would not be shown. Long loops stop then.
     pub(super) fn has_enough_errors(&self) -> bool {
-        self.context.errors.borrow().left_out > 0
+        self.context.errors.borrow().is_full()
     }
 
     fn path(&self, field: &str) -> String {

@@ -6,6 +6,8 @@ use crate::read::Pointer;
 
 /// Most errors, and most warnings, about one document. Further ones are only counted.
 const FINDINGS_MAX: usize = 100;
+/// Most findings of one kind that are worked out, including repeated ones. Each may cost a search for a similar name.
+const REPEATED_MAX: usize = 300;
 
 /// Proof that an error has been recorded. The part that has it yields no value, and causes no further error.
 ///
@@ -20,10 +22,13 @@ pub(super) type Result<T> = std::result::Result<T, Reported>;
 pub(crate) struct Findings {
     pub(crate) kept: Vec<(Finding, Pointer)>,
     pub(crate) left_out: usize,
+    /// Including repeated ones.
+    count: usize,
 }
 
 impl Findings {
     pub(super) fn add(&mut self, finding: Finding, pointer: Pointer) {
+        self.count += 1;
         let entry = (finding, pointer);
         if self.kept.contains(&entry) {
             return;
@@ -36,7 +41,12 @@ impl Findings {
     }
 
     pub(super) fn count(&self) -> usize {
-        self.kept.len() + self.left_out
+        self.count
+    }
+
+    /// Whether the search for further ones should stop.
+    pub(crate) fn is_full(&self) -> bool {
+        self.left_out > 0 || self.count > REPEATED_MAX
     }
 }
 

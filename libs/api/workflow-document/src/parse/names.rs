@@ -7,6 +7,9 @@ use workflow_api::document::{CommonFields, Document, ForEachFields, StepType, fi
 use super::fields::{Fields, suggestion};
 use crate::definition::Source;
 
+/// Most unknown names of a document that are compared with the known ones.
+const UNKNOWN_MAX: usize = 1_000;
+
 /// Without one of these fields a step starts too early, accepts too much, or is not undone. So a misspelling is rejected.
 const GUARDS: &[&str] = &[
     "type",
@@ -192,7 +195,9 @@ pub(super) fn misspells(fields: &Fields<'_>, field: &str) -> bool {
     let mut unknown = fields
         .names()
         .filter(|name| !known.contains(name) && fields.is_written(name));
-    fields.source() != Source::Stored && unknown.any(|name| meant_field(name, &known) == Some(field))
+    let is_examined =
+        fields.source() != Source::Stored && fields.context.unknown_names.get() + fields.names().count() < UNKNOWN_MAX;
+    is_examined && unknown.any(|name| meant_field(name, &known) == Some(field))
 }
 
 /// Checks that a step has only the fields of its type, and returns the type. `None` if it has `steps`, or an error leaves it in doubt.
@@ -279,6 +284,17 @@ fn check_unknown(fields: &Fields<'_>, name: &str, known: &[&str], guards: &[&str
             name,
             "is unknown and ignored; the release that stored this document did not have it",
         );
+    }
+    let earlier = fields
+        .context
+        .unknown_names
+        .replace(fields.context.unknown_names.get() + 1);
+    if earlier == UNKNOWN_MAX {
+        // One of the others may be a misspelt guard.
+        fields.reject(name, format!("is unknown, like {UNKNOWN_MAX} fields before it"));
+    }
+    if earlier >= UNKNOWN_MAX {
+        return;
     }
     let known: Vec<&str> = known.iter().copied().filter(|known| fields.level_has(known)).collect();
     let Some(meant) = meant_field(name, &known) else {

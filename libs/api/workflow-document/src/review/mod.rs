@@ -76,7 +76,9 @@ impl<'a> Review<'a> {
             definition: parsed.definition,
             inputs: parsed.inputs,
             references: parsed.references,
-            more_errors: (errors.left_out > 0).then(|| more("document: further errors are not shown".to_owned())),
+            more_errors: errors
+                .is_full()
+                .then(|| more("document: further errors are not shown".to_owned())),
             more_warnings: (warnings.left_out > 0)
                 .then(|| more(format!("{} more warnings are not shown", warnings.left_out))),
             errors: errors.kept.into_iter().map(locate).collect(),

@@ -118,6 +118,20 @@ fn errors_are_limited() {
     let errors = check(&document.to_string()).errors;
     assert_eq!(errors.len(), 101);
     assert!(errors[100].message.contains("further errors"));
+
+    let repeated = json!({ "id": "x", "steps": [{ "id": "a", "type": "human_task", "depends_on": vec!["b"; 5_000] }] });
+    let errors = check(&repeated.to_string()).errors;
+    assert!(
+        errors.len() == 2 && errors[1].message.contains("further errors"),
+        "{errors:?}"
+    );
+
+    let unknown: String = (0..2_000).map(|number| format!("n{number}: 1, ")).collect();
+    let errors = check(&format!("{{id: x, {unknown}steps: [{{id: a, type: human_task}}]}}")).errors;
+    assert!(
+        errors.len() == 1 && errors[0].message.contains("like 1000 fields"),
+        "{errors:?}"
+    );
 }
 
 #[test]
