@@ -2,6 +2,7 @@
 
 use api_common::nearest;
 use serde::de::DeserializeOwned;
+use workflow_api::DefinitionStatus;
 use workflow_api::document::{CommonFields, Document, ForEachFields, StepType, field_names};
 
 use super::fields::{Fields, suggestion};
@@ -30,8 +31,8 @@ const GUARDS: &[&str] = &[
     "version",
 ];
 
-/// The same for the document: without one of these fields it would run, be active or lose its input against its author's will.
-const DOCUMENT_GUARDS: &[&str] = &["dry_run", "status", "input", "inputs", "data_subject"];
+/// The same for the document: without one of these fields it would run against its author's will, or lose its input or its person.
+const DOCUMENT_GUARDS: &[&str] = &["dry_run", "input", "inputs", "data_subject"];
 
 /// Fields that stand among those of the document, but belong to the request.
 const OF_REQUEST: &[&str] = &["input", "dry_run"];
@@ -121,7 +122,8 @@ fn meant<'a>(name: &str, known: &[&'a str], synonyms: &[(&str, &'a str)]) -> Opt
 /// The one of the `known` fields that an unknown name stands for, as a misspelling or as another product's word.
 #[must_use]
 pub fn meant_field<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
-    meant(name, known, SYNONYMS)
+    // `data` is a word of its own, not an abbreviation of `data_subject`.
+    meant(name, known, SYNONYMS).filter(|_| name != "data")
 }
 
 /// The end of a message about an unknown keyword.
@@ -174,7 +176,15 @@ fn check_top_level(fields: &Fields<'_>, name: &str, is_wrapped: bool) {
         }
         // A place for YAML anchors.
         _ if name.starts_with("x-") => {}
-        _ => check_unknown(fields, name, field_names::<Document>(), DOCUMENT_GUARDS),
+        _ => {
+            // Without its status a draft would be active. But `state` may also be a note.
+            let status = fields
+                .written(name)
+                .and_then(|value| DefinitionStatus::from_name(value.as_str()?));
+            let may_be_status = status.is_some() || name == "draft";
+            let guards = [DOCUMENT_GUARDS, if may_be_status { &["status"] } else { &[] }].concat();
+            check_unknown(fields, name, field_names::<Document>(), &guards);
+        }
     }
 }
 

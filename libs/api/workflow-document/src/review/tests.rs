@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
+use workflow_api::DefinitionStatus;
 use workflow_api::document::{CommonFields, Compensate, Document, Retry, StepType, field_names};
 
 use super::*;
@@ -107,6 +108,27 @@ fn one_mistake_causes_no_others() {
         let report = check(&format!("{{id: x, steps: [{{id: a, {call}}}, {b}, {reader}]}}"));
         assert_eq!((report.errors.len(), report.warnings.len()), (1, 0), "{b}: {report:#?}");
         assert!(report.errors[0].message.contains(why), "{report:?}");
+    }
+}
+
+#[test]
+fn a_status_is_never_lost() {
+    for (fields, status) in [
+        ("status: draft", Ok(Some(DefinitionStatus::Draft))),
+        ("state: Lazio", Ok(None)),
+        ("staus: draft", Err("staus")),
+        ("draft: true", Err("draft")),
+        ("status: Draft", Err("status")),
+    ] {
+        let own = "id: x, steps: [{id: a, type: human_task}]";
+        for text in [
+            format!("{{{fields}, {own}}}"),
+            format!("{{{fields}, workflow: {{{own}}}}}"),
+        ] {
+            let definition = Definition::new(&read(&text).unwrap().json);
+            let found = definition.as_ref().map(|definition| definition.status);
+            assert_eq!(found.map_err(|error| error.field().unwrap()), status, "{text}");
+        }
     }
 }
 
