@@ -69,7 +69,7 @@ fn workflow_routes() -> Table {
             .request::<StartBody>(),
         route::document("/workflows/schema.json", SCHEMA)
             .doc("getWorkflowSchema", "Get the JSON Schema of documents, for editors")
-            .returns(200, "JSON Schema, draft 7"),
+            .response::<serde_json::Map<String, serde_json::Value>>(200, "JSON Schema, draft 7"),
         of_workflow(get("/workflows/{id}", View, workflows::details))
             .doc("getWorkflow", "Get a workflow with its document, input and log"),
         of_workflow(delete("/workflows/{id}", Admin, deletion::delete))

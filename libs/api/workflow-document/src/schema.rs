@@ -22,8 +22,8 @@ fn schema() -> Value {
     document["anyOf"] = json!([{ "required": ["id"] }, { "required": ["name"] }]);
     document["properties"]["name"] = json!({ "type": "string", "description": "Stands for `id` if that is missing." });
     document["patternProperties"] = json!({ "^x-": { "description": "Ignored: a place for YAML anchors." } });
-    let beside =
-        ["$schema", "status", "input", "dry_run"].map(|name| (name.to_owned(), document["properties"][name].clone()));
+    let beside = ["$schema", "status", "input", "dry_run", "business_key", "data_subject"]
+        .map(|name| (name.to_owned(), document["properties"][name].clone()));
     let mut wrapper =
         json!({ "properties": Map::from_iter(beside), "patternProperties": document["patternProperties"] });
     wrapper["properties"]["workflow"] =
@@ -99,6 +99,7 @@ fn examples_match_the_schema_and_mistakes_do_not() {
     assert!(examples.len() >= 3);
     let others = [
         "{$schema: s.json, name: x, version: 1.10, x-shared: 1, steps: [{id: a, type: wait, for: 5}]}",
+        "{id: x, steps: [{id: a, for_each: [1], timeout: 1h, steps: [{id: b, type: workflow, workflow: y, version: 2}]}]}",
         "{workflow: {id: x, inputs: {n: {default: 1}}, steps: [{id: a, type: human_task}]}, input: {}}",
     ];
     for text in examples.iter().map(String::as_str).chain(others) {

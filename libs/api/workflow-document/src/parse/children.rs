@@ -9,9 +9,9 @@ use workflow_api::document::{ITEMS_MAX, PARALLEL_DEFAULT, PARALLEL_MAX, STEPS_MA
 
 use super::expressions::{Expressions, Moment, fixed_text};
 use super::fields::Fields;
-use super::findings::{Result, all};
+use super::findings::{Reported, Result, all};
 use super::outline::{Outline, step_fields};
-use super::step;
+use super::{inputs, step};
 use crate::definition::{ChildWorkflow, Definition, ForEach, Item, Kind, Referent, Step};
 use crate::inputs::Inputs;
 
@@ -25,6 +25,7 @@ pub(super) fn for_each(fields: &Fields<'_>, outline: &Outline<'_>, number: usize
         return Err(fields.invalid("for_each", issue));
     }
     let list = list(fields, outline, number);
+    fields.context.item.replace(inputs::item(fields));
     let max_parallel = fields.typed("max_parallel", &format!("a number from 1 to {PARALLEL_MAX}"), |json| {
         let count = usize::try_from(json.as_u64()?).ok()?;
         (1..=PARALLEL_MAX).contains(&count).then_some(count)
@@ -88,7 +89,8 @@ pub(super) fn condition(
 
 fn list(fields: &Fields<'_>, outline: &Outline<'_>, step: usize) -> Result<Template> {
     let expected = "a list, or an expression such as ${input.parcels}";
-    let json = fields.get("for_each").unwrap_or(&Json::Null);
+    // If it is missing, its misspelling has been reported.
+    let json = fields.get("for_each").ok_or(Reported)?;
     match json {
         Json::Array(items) if items.len() > ITEMS_MAX => {
             let issue = format!("{} items; expected at most {ITEMS_MAX}", items.len());

@@ -86,6 +86,7 @@ impl Expressions<'_> {
         let segments: Vec<&str> = all.iter().map(String::as_str).collect();
         let issue = match segments.as_slice() {
             ["input", ..] => return check_input(site, path, self.outline.has_trigger),
+            ["item", ..] => return check_item(site, all),
             ["steps", id, rest @ ..] => return self.check_step(site, all, id, rest),
             ["workflow", name, ..] => unknown_field("workflow", name, &["id"]),
             ["result", ..] if self.moment == Moment::End => None,
@@ -186,6 +187,13 @@ pub(super) fn check_input(site: &Site<'_>, path: &Path, has_trigger: bool) {
             &segments[..2],
             format!("{issue}, as long as the trigger starts the workflow"),
         );
+    }
+}
+
+fn check_item(site: &Site<'_>, path: &[String]) {
+    let item = site.fields.context.item.borrow();
+    if let Some(Err((wrong, issue))) = item.as_ref().map(|shape| shape.follow(path)) {
+        site.reject(&path[..=wrong], issue);
     }
 }
 

@@ -30,6 +30,8 @@ pub(super) struct Context {
     pub(super) warnings: RefCell<Findings>,
     /// The declared input. It is read before any expression.
     pub(super) input: OnceCell<Shape>,
+    /// The declared items of the `for_each` that is being read.
+    pub(super) item: RefCell<Option<Shape>>,
     /// The paths below `input` that expressions read.
     pub(super) input_paths: RefCell<BTreeSet<Path>>,
     pub(super) references: RefCell<Vec<Reference>>,
@@ -44,6 +46,7 @@ impl Context {
             errors: RefCell::default(),
             warnings: RefCell::default(),
             input: OnceCell::new(),
+            item: RefCell::default(),
             input_paths: RefCell::default(),
             references: RefCell::default(),
             unknown_names: Cell::new(0),

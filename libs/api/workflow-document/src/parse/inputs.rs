@@ -44,6 +44,22 @@ pub(super) fn declared(document: &Fields<'_>) -> Option<Shape> {
     })
 }
 
+/// The declared shape of the items of a step whose `for_each` is only a path, such as `${input.parcels}`.
+pub(super) fn item(step: &Fields<'_>) -> Option<Shape> {
+    let text = step.get("for_each")?.as_str()?;
+    let path = text.strip_prefix("${")?.strip_suffix('}')?.trim();
+    let segments: Vec<String> = path.split('.').map(str::to_owned).collect();
+    let input = step.context.input.get().filter(|_| segments[0] == "input")?;
+    let list = input.follow(&segments).ok()??;
+    if !matches!(list.kind, InputType::Array | InputType::Any) {
+        step.invalid(
+            "for_each",
+            format!("{path} has the type {}; expected an array", list.kind),
+        );
+    }
+    list.items.as_deref().cloned()
+}
+
 fn properties(parent: &Fields<'_>, field: &str) -> Result<Option<BTreeMap<String, Shape>>> {
     parent.typed(
         field,

@@ -108,7 +108,10 @@ impl<'a> Outline<'a> {
             graph,
             timeout: document.duration("timeout").ok().flatten().unwrap_or(TIMEOUT_DEFAULT),
             has_trigger: document.get("trigger").is_some(),
-            has_items: steps.iter().map(|step| step.get("for_each").is_some()).collect(),
+            has_items: steps
+                .iter()
+                .map(|step| step.get("for_each").is_some() || misspells(step, "for_each"))
+                .collect(),
             outer: None,
             definition: Default::default(),
         }

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use workflow_api::DefinitionStatus;
-use workflow_api::document::{CommonFields, Compensate, Document, Retry, StepType, field_names};
+use workflow_api::document::{CommonFields, Compensate, Document, ForEachFields, Retry, StepType, field_names};
 
 use super::*;
 
@@ -112,6 +112,29 @@ fn one_mistake_causes_no_others() {
 }
 
 #[test]
+fn loops_are_checked_like_the_rest() {
+    let text = "id: x
+inputs:
+  count: integer
+  parcels: {items: {properties: {weight: number}}}
+steps:
+  - id: a
+    for_each: ${input.parcels}
+    concurrency: 2
+    steps:
+      - {id: ask, type: human_task, condition: item.wieght > 5, question: '${item.weight} ${indx}'}
+      - {id: bill, type: subflow, depends_on: [ask]}
+  - {id: b, with_items: [1], service: s, action: 'a/${item.any}'}
+  - {id: c, for_each: '${input.count}', service: s, action: a}
+";
+    let report = check(text);
+    let errors = ["concurrency", "wieght", "indx", "subflow", "with_items", ""];
+    assert_eq!(words(text, &report.errors), errors, "{report:#?}");
+    assert!(report.errors[5].message.contains("expected an array"));
+    assert_eq!(report.warnings, []);
+}
+
+#[test]
 fn a_status_is_never_lost() {
     for (fields, status) in [
         ("status: draft", Ok(Some(DefinitionStatus::Draft))),
@@ -215,7 +238,12 @@ fn a_document_of_the_first_level_has_no_later_field() {
         object.to_value()
     };
     let of_types = StepType::ALL.iter().flat_map(|step_type| step_type.fields());
-    let of_step: BTreeSet<_> = field_names::<CommonFields>().iter().chain(of_types).copied().collect();
+    let of_step: BTreeSet<_> = field_names::<CommonFields>()
+        .iter()
+        .chain(field_names::<ForEachFields>())
+        .chain(of_types)
+        .copied()
+        .collect();
     let retry = object(json!({}), later("retry", field_names::<Retry>()));
     let undo = object(
         json!({ "action": "b" }),
