@@ -3,7 +3,9 @@
 //! Each error knows its origin (client, load balancer, gateway) and therefore its status. The body is `{"detail": …}`.
 //! It also has `"outcome":"unknown"` if a gateway may have executed a request that must not be repeated.
 
+use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::StatusCode;
@@ -14,6 +16,7 @@ use service::http::ApiError;
 use crate::chunked::BadChunk;
 use crate::limits::HEADERS_MAX;
 use crate::rate_limit::Refusal;
+use crate::target::PathRoute;
 
 /// Reading the request's body failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -27,6 +30,32 @@ pub(crate) enum BodyError {
     /// The client has gone, so nobody needs an answer.
     #[error("it broke off")]
     Gone,
+}
+
+/// A server that has failed.
+#[derive(Debug, Clone)]
+pub(crate) struct Server {
+    pub(crate) address: SocketAddr,
+    /// The line of `ROUTES` that leads to it. `None` for a gateway.
+    pub(crate) route: Option<Arc<PathRoute>>,
+}
+
+impl Server {
+    fn unreachable(&self) -> String {
+        match self.route {
+            None => format!("no gateway could be reached: {}", self.address),
+            Some(_) => format!("{self} could not be reached"),
+        }
+    }
+}
+
+impl fmt::Display for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.route.as_deref() {
+            None => write!(f, "the gateway {}", self.address),
+            Some(PathRoute { prefix, target }) => write!(f, "the service for {prefix} ({target})"),
+        }
+    }
 }
 
 /// Why a request was not answered by a gateway.
@@ -64,19 +93,19 @@ pub(crate) enum ProxyError {
     NoBackend(String),
     #[error("the request's body could not be read: {0}")]
     RequestBody(BodyError),
-    /// No gateway got the request, so it is safe to repeat.
-    #[error("no gateway could be reached: {backend}: {reason}")]
-    Unreachable { backend: SocketAddr, reason: String },
+    /// No server got the request, so it is safe to repeat.
+    #[error("{}: {reason}", .backend.unreachable())]
+    Unreachable { backend: Server, reason: String },
     /// The connection broke after the request had been sent.
-    #[error("the gateway {backend} broke off: {reason}")]
+    #[error("{backend} broke off: {reason}")]
     BrokenOff {
-        backend: SocketAddr,
+        backend: Server,
         reason: String,
         outcome_unknown: bool,
     },
-    #[error("the gateway {backend} did not begin its answer within {waited_sec} s")]
+    #[error("{backend} did not begin its answer within {waited_sec} s")]
     Timeout {
-        backend: SocketAddr,
+        backend: Server,
         waited_sec: f64,
         outcome_unknown: bool,
     },
@@ -141,6 +170,11 @@ mod tests {
     use super::*;
     use crate::rate_limit::Scope;
 
+    fn gateway() -> Server {
+        let address = "127.0.0.1:8000".parse().unwrap();
+        Server { address, route: None }
+    }
+
     #[test]
     fn rate_limit_answers_are_the_documented_ones() {
         let error = |scope| {
@@ -166,7 +200,7 @@ mod tests {
     #[test]
     fn an_unknown_outcome_is_said() {
         let error = ProxyError::Timeout {
-            backend: "127.0.0.1:8000".parse().unwrap(),
+            backend: gateway(),
             waited_sec: 30.0,
             outcome_unknown: true,
         };
@@ -179,7 +213,7 @@ mod tests {
     #[test]
     fn every_answer_is_in_the_document_of_the_api() {
         let document: Value = serde_json::from_str(include_str!("../../docs/openapi.json")).unwrap();
-        let (backend, reason) = ("127.0.0.1:8000".parse().unwrap(), String::new());
+        let reason = String::new();
         for error in [
             ProxyError::Unsupported("an upgrade"),
             ProxyError::Malformed("the request line"),
@@ -198,9 +232,12 @@ mod tests {
             ProxyError::TooManyConnections(1),
             ProxyError::NoBackend(reason.clone()),
             ProxyError::RequestBody(BodyError::TooLarge(1)),
-            ProxyError::Unreachable { backend, reason },
+            ProxyError::Unreachable {
+                backend: gateway(),
+                reason,
+            },
             ProxyError::Timeout {
-                backend,
+                backend: gateway(),
                 waited_sec: 30.0,
                 outcome_unknown: true,
             },

@@ -123,7 +123,10 @@ impl Connection {
                         let failed_at = Instant::now();
                         backends.failed(&pick.backend, failed_at - now, failed_at);
                         let reason = error.to_string();
-                        last_error = Some(ProxyError::Unreachable { backend, reason });
+                        last_error = Some(ProxyError::Unreachable {
+                            backend: service.server(backend),
+                            reason,
+                        });
                         break;
                     }
                 };
@@ -134,7 +137,10 @@ impl Connection {
                     SendOutcome::Ended(outcome) => return outcome,
                     SendOutcome::Untouched(error) => {
                         let reason = error.to_string();
-                        last_error = Some(ProxyError::Unreachable { backend, reason });
+                        last_error = Some(ProxyError::Unreachable {
+                            backend: service.server(backend),
+                            reason,
+                        });
                         if reused {
                             reuse = Reuse::Never;
                             continue;
@@ -157,7 +163,7 @@ impl Connection {
                         }
                         again = reused.then(|| pick.clone());
                         let error = ProxyError::BrokenOff {
-                            backend,
+                            backend: service.server(backend),
                             reason,
                             outcome_unknown: !request.is_harmless(),
                         };
@@ -183,7 +189,7 @@ impl Connection {
 
     fn timeout(&self, backend: SocketAddr, request: &Request) -> ProxyError {
         ProxyError::Timeout {
-            backend,
+            backend: self.worker.shared.routes.of(&self.entry.path).server(backend),
             waited_sec: self.worker.shared.timeouts.response_head.as_secs_f64(),
             outcome_unknown: !request.is_harmless(),
         }

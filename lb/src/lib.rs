@@ -191,6 +191,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
             Service {
                 backends,
                 target: join(&config.target_url),
+                route: None,
             },
             others,
         ),
@@ -240,7 +241,15 @@ fn start_routes(
             resolve::keep_resolved(resolved, targets, resolver, ttl, heartbeat, shutdown)
         });
         let target = route.target.to_string();
-        (route.prefix.clone(), Service { backends, target })
+        let (prefix, route) = (route.prefix.clone(), Some(Arc::new(route.clone())));
+        (
+            prefix,
+            Service {
+                backends,
+                target,
+                route,
+            },
+        )
     };
     config.routes.iter().map(start).collect()
 }

@@ -1,15 +1,28 @@
 //! Where a request goes: to the gateways, or to another service if its path begins with a prefix from `ROUTES`.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::backends::{Backend, Backends};
+use crate::error::Server;
+use crate::target::PathRoute;
 
 /// The servers of one service.
 pub(crate) struct Service {
     pub(crate) backends: Arc<Backends>,
     /// As the user wrote it, for error messages.
     pub(crate) target: String,
+    /// `None` for the gateways.
+    pub(crate) route: Option<Arc<PathRoute>>,
+}
+
+impl Service {
+    /// One of its servers, as errors name it.
+    pub(crate) fn server(&self, address: SocketAddr) -> Server {
+        let route = self.route.clone();
+        Server { address, route }
+    }
 }
 
 impl fmt::Debug for Service {

@@ -448,7 +448,13 @@ async fn paths_lead_to_other_services_and_the_longest_prefix_wins() {
     ] {
         assert_eq!(lb.get(path).await.text().await.unwrap(), expected, "{path}");
     }
-    assert_eq!(lb.get("/away").await.status(), 502);
+    let away = lb.get("/away").await;
+    assert_eq!(away.status(), 502);
+    let (said, expected) = (
+        away.text().await.unwrap(),
+        format!("the service for /away (http://{nobody})"),
+    );
+    assert!(said.contains(&expected) && !said.contains("gateway"), "{said}");
     assert_eq!(
         lb.get("/ready").await.status(),
         200,
