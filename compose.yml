@@ -254,7 +254,7 @@ services:
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${LB_PORT:-8080}
       TARGET_URL: http://gateway:8000
       ROUTES: "/api/v1=http://distributor:8300,/api/v1/workflows=http://workflow:8400,/api/v1/workflow-definitions=http://workflow:8400,\
-        /api/v1/events=http://workflow:8400,/api/v1/services=http://workflow:8400"
+        /api/v1/events=http://workflow:8400,/api/v1/services=http://workflow:8400,/api/v1/metrics/performance=http://workflow:8400"
       LB_RESOLVE_TTL_SEC:
       LB_POLICY:
       LB_CONNECT_TIMEOUT_MS:

@@ -128,6 +128,15 @@ async fn the_examples_fly_wait_for_people_and_refund() {
     assert!(payments.wait().await.expect("it ends").success());
     let services = body(send(http.get(format!("{}/api/v1/services", up.lb))).await).await;
     assert!(!services.to_string().contains("payments"), "{services}");
+    for path in [
+        "metrics/performance",
+        "metrics",
+        "workflows/slow",
+        "workflows?status=stuck",
+    ] {
+        let response = send(http.get(format!("{}/api/v1/{path}", up.lb))).await;
+        assert_eq!(response.status(), 200, "{path}");
+    }
     up.stop();
 }
 

@@ -55,7 +55,8 @@ class Installation(contextlib.ExitStack):
         return os.environ | {
             "LISTEN": f"127.0.0.1:{self.ports[name]}", "KV_URL": url("kvfront"), "DB_FILE": f"{name}.db", "SECRETS_KEY_FILE": "vault",
             "BACKENDS": ",".join(map(url, STORES)), "TARGET_URL": f"{url('gateway')},{url('gateway_2')}", "LB_STATUS_URL": url("lb"),
-            "ROUTES": f"/api/v1={url('distributor')},/api/v1/workflows={url('workflow')}", "ALLOW_NETS": "127.0.0.1/32",
+            "ROUTES": f"/api/v1={url('distributor')},/api/v1/workflows={url('workflow')},/api/v1/metrics/performance={url('workflow')}",
+            "ALLOW_NETS": "127.0.0.1/32",
             "SERVICES": f"gateway={url('lb')},distributor={url('distributor')}/api/v1",
             "RABBIT_URL": f"amqp://127.0.0.1:{self.ports['broker']}", "RABBIT_PASS": BROKER_PASSWORD,
             "DRONE_POOL_MAX": "6", "BASE_ACTIVE": "6", "DRONE_TICK_SEC": "0.2", "TIME_SCALE": "300", "BATTERY_PER_KM": "0.1",

@@ -10,7 +10,13 @@ use crate::ports::{ServiceListeners, url};
 use crate::status;
 
 /// The paths below `/api/v1` that lead to the workflow service. The others lead to the distributor.
-const WORKFLOW_PATHS: [&str; 4] = ["/workflows", "/workflow-definitions", "/events", "/services"];
+const WORKFLOW_PATHS: [&str; 5] = [
+    "/workflows",
+    "/workflow-definitions",
+    "/events",
+    "/services",
+    "/metrics/performance",
+];
 
 impl Services<'_> {
     fn distributor_settings(&self, args: &UpArgs) -> anyhow::Result<distributor::Config> {
@@ -151,4 +157,27 @@ async fn without_failing(name: &str, service: Running, stop: Shutdown) -> anyhow
         stop.stopped().await;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::WORKFLOW_PATHS;
+
+    #[test]
+    fn every_shipped_routes_setting_leads_the_same_paths_to_the_workflow_service() {
+        for file in [
+            include_str!("../../../compose.yml"),
+            include_str!("../../../deploy/kubernetes/kustomization.yaml"),
+            include_str!("../../../deploy/systemd/dronedispatch-lb.service"),
+        ] {
+            let joined = file.replace("\\\n", "");
+            let line = joined.lines().find(|line| line.contains("ROUTES")).unwrap();
+            let routes = line.trim_end_matches('"').split(',').map(str::trim);
+            let paths: Vec<&str> = routes
+                .filter(|route| route.ends_with(":8400"))
+                .map(|route| route.strip_prefix("/api/v1").unwrap().split_once('=').unwrap().0)
+                .collect();
+            assert_eq!(paths, WORKFLOW_PATHS, "{line}");
+        }
+    }
 }

@@ -58,7 +58,7 @@ fn apis() -> [Api; 4] {
             name: "Workflows",
             prefix: "workflow-",
             served: "The load balancer, port 8080, for <code>workflows</code>, <code>workflow-definitions</code>, \
-                <code>events</code> and <code>services</code> below <code>/api/v1</code>. The workflow service's own port, \
+                <code>events</code>, <code>services</code> and <code>metrics/performance</code> below <code>/api/v1</code>. The workflow service's own port, \
                 8400, for all paths. Document: <code>/api/v1/workflows/openapi.json</code>.",
             document: parse(include_str!("../../../docs/workflow-openapi.json")),
         },
