@@ -10,7 +10,7 @@ from pathlib import Path
 import confluent_kafka
 import pytest
 from kafka_front import MECHANISMS, PASSWORD, running_front
-from processes import POLL_SEC, TIMEOUT_SEC, wait_for
+from processes import POLL_SEC, TIMEOUT_SEC, running, status_of, wait_for
 from servers import free_ports, self_signed
 
 from distributor import Distributor, Json, Start
@@ -205,3 +205,23 @@ def test_unusable_endpoints_are_rejected(distributor: Distributor) -> None:
         message = distributor.rejection("KAFKA", endpoint)
         assert issue in message
         assert "hunter2" not in message
+
+
+def test_a_workflow_keeps_its_steps_in_one_partition(
+    distributor: Distributor, cluster: Cluster, programs: Path, tmp_path: Path
+) -> None:
+    named = ["workflow_started", "workflow_step_*"]
+    distributor.register("steps", "KAFKA", f"kafka://{cluster.brokers}/steps", events=named)
+    distributor.register("all", "KAFKA", f"kafka://{cluster.brokers}/all", events=["*", "workflow_*"])
+    settings = {"DB_FILE": str(tmp_path / "workflow.db"), "KV_URL": f"http://{distributor.kv}"}
+    settings["SERVICES"] = f"distributor=http://{distributor.address}/api/v1"
+    with running(programs / "workflow", tmp_path, settings) as address:
+        document = {"id": "pause", "steps": [{"id": "a", "type": "wait", "for": "1ms"}]}
+        assert status_of(address, "POST", "/api/v1/workflows", json.dumps(document)) == 201
+        records = sorted(cluster.records("steps", 3), key=lambda record: record.value["data"]["sequence"])
+        [end] = cluster.records("all", 1)
+
+    types = ["workflow_started", "workflow_step_started", "workflow_step_completed"]
+    assert [record.value["type"] for record in records] == types
+    assert {(record.key, record.partition) for record in records} == {(end.value["data"]["id"], records[0].partition)}
+    assert end.value["type"] == "workflow_completed"

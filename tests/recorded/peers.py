@@ -51,7 +51,9 @@ class HttpHandler(BaseHTTPRequestHandler):
         headers = {name.lower(): value for name, value in self.headers.items()}
         queued = self.server.replies[self.path.partition("?")[0]]
         reply = queued.pop(0) if queued else Reply()
-        self.server.requests.append(Request(self.command, self.path, headers, body))
+        # How the starts and steps of workflows fall into batches depends on timing.
+        if not self.path.endswith("/distribution/workflow-progress"):
+            self.server.requests.append(Request(self.command, self.path, headers, body))
         if reply.release:
             reply.release.wait(TIMEOUT_SEC)
         self.send_response(reply.status)

@@ -155,6 +155,12 @@ class Scenario:
             tables.setdefault(page["table"], []).extend(
                 dict(zip(page["columns"], row, strict=True)) for row in page["rows"]
             )
+        # How the starts and steps of workflows fall into batches depends on timing.
+        tables.pop("progress_outbox", None)
+        for table in tables.keys() & {"jobs", "lanes"}:
+            tables[table] = [row for row in tables[table] if not row["lane"].startswith("progress/")]
+            if not tables[table]:
+                del tables[table]
         return tables
 
     def settle(self) -> None:

@@ -264,3 +264,26 @@ def test_invalid_submissions(s: Scenario) -> None:
     s.queries("/distribution/audit", *paging, inverted, "data_type=invoice", "limit=0&from_date=x")
     s.queries("/distribution/stats", "hours=0", "hours=721", "hours=1.5", "days=1")
     s.queries(RULES, "name=route")
+
+
+def test_workflow_progress(s: Scenario) -> None:
+    path = "/distribution/workflow-progress"
+    data = {"id": "w1", "workflow": "patrol", "step": "fly", "sequence": 2000}
+    event = {"type": "workflow_step_completed", "timestamp_ms": 4_102_444_800_000, "data": data, "chain": "1"}
+
+    def subscribe(name: str, events: list[str]) -> None:
+        configuration = {"endpoint": s.url(f"/{name}"), "events": events}
+        s.post("/destinations/register", {"name": name, "protocol": "REST", "configuration": configuration})
+
+    s.note("general wildcards do not subscribe, and nothing is stored for them")
+    subscribe("all", ["*", "workflow_*"])
+    s.post(path, {"events": [event]})
+    s.stored("distribution_batches", "distribution_jobs")
+
+    s.note("a subscriber gets the events that it names, once")
+    subscribe("steps", ["workflow_step_*"])
+    for _ in range(2):
+        s.post(path, {"events": [event | {"type": "workflow_started"}, event]})
+    assert [request.path for request in s.sent()] == ["/steps"]
+    s.post(path, {"events": [event | {"type": "invoice"}]})
+    s.post(path, {"events": [event | {"data_subject": ""}]})

@@ -236,6 +236,8 @@ def test_events(s: Scenario) -> None:
         }
         s.post("/events", webhook, {"webhook-id": f"w{number}", "dronedispatch-chain": "1"})
         s.sent()
+    s.get("/workflow-definitions/sorry/triggers")
+    s.get("/workflow-definitions/nothing/triggers")
     for item in s.get("/workflows?limit=3")["items"]:
         s.get(f"/workflows/{item['workflow_id']}")
     s.post("/events", {"event": "bare", "type": "other"})

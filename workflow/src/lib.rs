@@ -5,6 +5,7 @@
 //! - A call is retried until it has a clear response, always under the same idempotency key, whatever crashes in between.
 //! - When a workflow fails or is cancelled, what was done is undone, the last thing first, each exactly once.
 //! - No service is called before the call is committed to the database.
+//! - Each tick of a schedule starts at most one workflow, and one that starts none is recorded.
 //! - Workflows that start one another come to an end.
 //!
 //! The layers, each of which uses only those before it:
@@ -13,6 +14,7 @@
 //! - `engine`: applies the rules to stored workflows, within one transaction
 //! - `client`: requests to services; `callbacks`: the tokens with which they report results later
 //! - `api`: the routes, with the types of `workflow_api`; `worker`: runs the jobs; `retention`: deletes what is old
+//! - `publisher`: sends starts and steps to the distributor in batches
 //! - `key_file`, `sealed_jobs`: the key of `ENCRYPT_PAYLOADS`, and the jobs that are encrypted with it
 
 mod api;
@@ -26,8 +28,11 @@ mod engine;
 mod key_file;
 mod metrics;
 mod model;
+mod publisher;
 mod retention;
 mod run;
+#[cfg(test)]
+mod schedule_crashes;
 mod sealed_jobs;
 mod store;
 mod worker;

@@ -9,6 +9,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use service::metrics::Metrics;
+use workflow_api::triggers::TriggerOutcome;
 use workflow_api::{StepStatus, WorkflowStatus};
 
 use crate::model::state::State;
@@ -21,6 +22,7 @@ pub(crate) struct WorkflowMetrics {
     pub(crate) stuck: Gauge,
     completed: Family<[(&'static str, &'static str); 1], Counter>,
     step_failures: Counter,
+    triggers: Family<[(&'static str, &'static str); 1], Counter>,
     duration: Histogram,
 }
 
@@ -32,6 +34,14 @@ impl WorkflowMetrics {
             // A counter that begins at 0 shows its first increase.
             drop(completed.get_or_create(&[("status", status.name())]));
         }
+        let triggers: Family<_, Counter> = metrics.register(
+            "triggers",
+            "Events and ticks of definitions, by outcome",
+            Family::default(),
+        );
+        for outcome in TriggerOutcome::ALL {
+            drop(triggers.get_or_create(&[("outcome", outcome.name())]));
+        }
         let buckets = Histogram::new(exponential_buckets(0.1, 4.0, 12));
         Self {
             active: metrics.register("active", "Workflows that have not ended", Gauge::default()),
@@ -39,7 +49,14 @@ impl WorkflowMetrics {
             step_failures: metrics.register("step_failures", "Steps that failed", Counter::default()),
             duration: metrics.register("duration_seconds", "How long workflows took", buckets),
             completed,
+            triggers,
         }
+    }
+
+    /// Counts what became of an event or a tick, once `tx` has committed.
+    pub(crate) fn count_trigger(&self, tx: &mut dyn Transaction, outcome: TriggerOutcome) {
+        let counter = self.triggers.get_or_create(&[("outcome", outcome.name())]).clone();
+        tx.on_commit(move || _ = counter.inc());
     }
 
     /// Counts a workflow that has ended at `now`, once `tx` has committed.

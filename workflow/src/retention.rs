@@ -49,6 +49,7 @@ impl Retention for WorkflowRetention {
         };
         let deleted = retention::delete_workflows(tx, ended_before)?;
         retention::delete_events(tx, now - EVENT_LIFETIME, ends_before)?;
+        crate::store::trigger_log::delete_events(tx, now - EVENT_LIFETIME)?;
         retention::delete_chains(tx, now - CHAIN_IDLE)?;
         // The next batch deletes their items and child workflows.
         Ok(deleted > 0)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use access::{Access, KeySource};
 use anyhow::Context;
-use db_service::{Runtime, Settings};
+use db_service::{OPTIONAL, Runtime, Settings};
 use jobs::lanes::Places;
 use outbound::{Outbound, Rules};
 use service::program::Program;
@@ -19,6 +19,7 @@ use crate::config::{self, Config};
 use crate::engine::Engine;
 use crate::key_file;
 use crate::metrics::WorkflowMetrics;
+use crate::publisher::Publisher;
 use crate::retention::WorkflowRetention;
 use crate::sealed_jobs::SealedJobs;
 use crate::store::MIGRATIONS;
@@ -63,7 +64,9 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let key_path = config.secrets_key_file.as_deref();
     let vault = key_file::open(key_path, &runtime.store.db, config.encrypt_payloads).await?;
     let metrics = Arc::new(WorkflowMetrics::new(&runtime.metrics));
-    let engine = Arc::new(Engine::new(Arc::clone(&configured), metrics, vault));
+    let mut engine = Engine::new(Arc::clone(&configured), metrics, vault);
+    engine.has_room = runtime.has_room();
+    let engine = Arc::new(engine);
     let client = ServiceClient::new(runtime.store.db.clone(), http, &access, configured);
     let tokens = CallbackTokens::open(&runtime.store.db).await?;
 
@@ -80,13 +83,21 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         engine: Arc::clone(&engine),
     });
 
+    let publisher = Publisher {
+        store: runtime.store.clone(),
+        engine: Arc::clone(&engine),
+        clock: runtime.clock.clone(),
+    };
+    runtime
+        .tasks
+        .spawn("progress", OPTIONAL, |beat, shutdown| publisher.run(beat, shutdown));
+
     let app = App {
         store: runtime.store.clone(),
         engine,
         client,
         tokens,
         clock: runtime.clock.clone(),
-        has_room: runtime.has_room(),
     };
     runtime
         .serve(api::routes().with_state(Arc::new(app)), BODY_MAX_BYTES, &access)

@@ -18,7 +18,7 @@ use crate::callbacks::CallbackTokens;
 use crate::client::responses::{self, classify};
 use crate::client::{ServiceClient, ServiceRequest};
 use crate::engine::transition::LockedWorkflow;
-use crate::engine::{Engine, start};
+use crate::engine::{Engine, schedules, start};
 use crate::model::attempt::{AttemptResult, History, KEY_LIFETIME, NextAttempt, decide};
 use crate::model::children::messages::ChildEvent;
 use crate::model::event::{CallPlan, Event, Purpose};
@@ -100,6 +100,7 @@ impl TaskHandler for Worker {
             | Task::Deadline(_)
             | Task::Arrival(_)
             | Task::Start(_)
+            | Task::Tick(_)
             | Task::Order(_)
             | Task::Report(_) => None,
         }
@@ -121,6 +122,12 @@ impl TaskHandler for Worker {
                 let outcome = self.seal_error(notify_outcome(job, &attempt.result))?;
                 let health = lane_health(&attempt.result);
                 return Ok((settle_with_lane(tx, job, &outcome, health, now)?, Next::default()));
+            }
+            Task::Tick(task) => {
+                return Ok((
+                    schedules::tick(&self.engine, tx, job, task, None, now)?,
+                    Next::default(),
+                ));
             }
             Task::Start(task) => {
                 let settled = settle(tx, job, &Outcome::Done, now)?;
@@ -166,6 +173,7 @@ impl TaskHandler for Worker {
                 tracing::error!(job = job.id, reason, "a notification was abandoned");
                 return Ok(settled);
             }
+            Task::Tick(task) => return schedules::tick(&self.engine, tx, job, task, Some(reason), now),
             Task::Start(task) => {
                 let settled = settle(tx, job, &dead, now)?;
                 // The failed workflow takes the job's place: a person can see and retry it.
@@ -255,7 +263,7 @@ impl Worker {
             owner: &task.owner,
             service: DISTRIBUTOR,
             method: Method::POST,
-            path: "distribution/submit",
+            path: task.path(),
             parameters: Some(&task.message),
             timeout: DISTRIBUTOR_TIMEOUT,
             key: &job.id,

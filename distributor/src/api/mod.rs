@@ -15,6 +15,7 @@ mod options;
 mod order_fields;
 mod patterns;
 mod privacy;
+mod progress;
 mod read_only;
 mod report_files;
 mod reporting;
@@ -45,6 +46,7 @@ pub(crate) fn routes(metrics: Metrics, tasks: Tasks, admission: &Arc<Admission>)
         .layered(|router| router.layer(from_fn_with_state(Arc::clone(admission), admission::limit_only)));
     let api = Routes::new()
         .group("distributions", submit::routes())
+        .group("distributions", [progress::route()])
         .group("distributions", distributions::routes())
         .group("distributions", secrets::callback_routes())
         .group("messages", messages::routes())

@@ -173,8 +173,7 @@ pub(super) fn of_subscription(
     warnings: &Warnings,
 ) {
     if let Ok(Some(schedule)) = schedule(spec) {
-        schedule
-            .warnings(now)
+        crate::model::schedule::warnings(&schedule, now)
             .into_iter()
             .for_each(|warning| warnings.add(warning));
     }

@@ -238,9 +238,8 @@ impl Destination {
 
     /// The event types that match its patterns, but did not exist when those were stored.
     pub(crate) fn excluded_events(&self) -> Vec<String> {
-        let is_matched = |kind: &&str| self.events.iter().any(|pattern| matches(pattern, kind));
-        let missed = self.event_generation.missed(self.creator);
-        missed.filter(is_matched).map(str::to_owned).collect()
+        let missed = self.event_generation.missed(self.creator, &self.events);
+        missed.map(str::to_owned).collect()
     }
 
     fn health_status(&self) -> HealthStatus {
@@ -382,7 +381,7 @@ impl Subscriber {
         self.status != DestinationStatus::Deprecated
             && self.creator.sees(event.creator)
             && self.created_at <= event.at
-            && self.event_generation.knows(event.kind)
+            && self.event_generation.admits(event.kind, &self.events)
             && self.events.iter().any(|pattern| matches(pattern, event.kind))
     }
 }

@@ -14,6 +14,7 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value};
 use workflow_api::events::Notification;
+use workflow_api::progress::{ProgressData, ProgressType};
 
 use super::event::REPORT_DISTRIBUTED;
 use super::report::{Audit, Missed, Performance, Report, ReportDistributed, Risks, Steps};
@@ -171,6 +172,8 @@ pub(crate) fn built_in() -> &'static [BuiltIn] {
         add(DESTINATIONS, Reach::Published, written::<DestinationNotice>());
         add(ALERTS, Reach::PublishedToStaff, read::<Alert>());
         add(WORKFLOWS, Reach::PublishedToStaff, written::<Notification>());
+        let progress = ProgressType::ALL.map(|kind| (kind.name(), kind.description()));
+        add(&progress, Reach::PublishedToStaff, written::<ProgressData>());
         for &kind in ReportType::ALL {
             let (description, schema) = report(kind);
             add(&[(kind.name(), description)], Reach::Report, schema);

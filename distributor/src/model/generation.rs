@@ -5,9 +5,11 @@
 
 use distributor_api::Creator;
 use serde::{Deserialize, Serialize};
+use workflow_api::progress::ProgressType;
 
 use super::alert::ALERT_EVENTS;
 use super::delivery_health::DESTINATION_EVENTS;
+use super::event::matches;
 
 /// The event types that one release added.
 #[derive(Debug)]
@@ -18,21 +20,33 @@ pub(crate) struct Family {
     pub(crate) names: &'static [&'static str],
     /// Whether customers never receive them, not even by a rule of the staff.
     pub(crate) is_for_staff: bool,
+    /// Whether only a pattern that begins with `prefix` selects them, however new its row is.
+    pub(crate) is_opt_in: bool,
 }
 
 /// All later families, oldest first. A released entry never changes.
-pub(crate) const ADDED: [Family; 2] = [
+pub(crate) const ADDED: [Family; 3] = [
     Family {
         generation: Generation(1),
         prefix: "alert_",
         names: &ALERT_EVENTS,
         is_for_staff: true,
+        is_opt_in: false,
     },
     Family {
         generation: Generation(2),
         prefix: "destination_",
         names: &DESTINATION_EVENTS,
         is_for_staff: false,
+        is_opt_in: false,
+    },
+    Family {
+        generation: Generation(3),
+        // `workflow_*` means the ends of workflows and what needs a person.
+        prefix: "workflow_st",
+        names: &ProgressType::NAMES,
+        is_for_staff: true,
+        is_opt_in: true,
     },
 ];
 
@@ -55,19 +69,31 @@ impl Generation {
         kept.unwrap_or(if may_grow { Self::CURRENT } else { Self::default() })
     }
 
-    /// Whether a row of this generation may receive events of this type.
-    pub(crate) fn knows(self, kind: &str) -> bool {
-        family_of(kind).is_none_or(|family| family.generation <= self)
+    /// Whether a row of this generation with these patterns may receive events of this type.
+    pub(crate) fn admits(self, kind: &str, patterns: &[String]) -> bool {
+        let Some(family) = family_of(kind) else { return true };
+        let is_known = family.generation <= self;
+        let opts_in = |pattern: &String| {
+            pattern == kind || (is_known && pattern.starts_with(family.prefix) && matches(pattern, kind))
+        };
+        if family.is_opt_in {
+            patterns.iter().any(opts_in)
+        } else {
+            is_known
+        }
     }
 
     /// The types that a row of `creator` would receive in the current generation, but not in this one.
-    pub(crate) fn missed(self, creator: Creator) -> impl Iterator<Item = &'static str> {
-        let is_missed =
-            move |family: &&Family| family.generation > self && !(family.is_for_staff && creator.is_customer());
+    pub(crate) fn missed(self, creator: Creator, patterns: &[String]) -> impl Iterator<Item = &'static str> {
+        let is_missed = move |kind: &&str| {
+            let is_matched = patterns.iter().any(|pattern| matches(pattern, kind));
+            is_matched && Self::CURRENT.admits(kind, patterns) && !self.admits(kind, patterns)
+        };
         ADDED
             .iter()
-            .filter(is_missed)
+            .filter(move |family| !(family.is_for_staff && creator.is_customer()))
             .flat_map(|family| family.names.iter().copied())
+            .filter(is_missed)
     }
 }
 
@@ -96,6 +122,25 @@ mod tests {
         ] {
             assert_eq!(Generation::assign(kept, sender, creator), expected);
         }
-        assert!(first.knows("delivery_failed") && first.knows("alert_of_my_own") && !first.knows("alert_ended"));
+        let admitted = ["delivery_failed", "alert_of_my_own", "alert_ended"].map(|kind| first.admits(kind, &[]));
+        assert_eq!(admitted, [true, true, false]);
+    }
+
+    #[test]
+    fn only_those_who_name_the_progress_of_workflows_get_it() {
+        for (patterns, expected) in [
+            (&[][..], [false, false]),
+            (&["*", "workflow_*", "*_failed", "workflow_started"], [false, false]),
+            (&["workflow_step_*"], [false, true]),
+            (&["workflow_step_failed"], [true, true]),
+        ] {
+            let patterns: Vec<String> = patterns.iter().map(ToString::to_string).collect();
+            let admits = |generation: Generation| generation.admits("workflow_step_failed", &patterns);
+            assert_eq!(
+                [Generation(2), Generation::CURRENT].map(admits),
+                expected,
+                "{patterns:?}"
+            );
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use api_common::checks::hash_of;
 use serde::Deserialize;
+use workflow_api::progress::ProgressType;
 
 use super::event::REPORT_DISTRIBUTED;
 
@@ -11,7 +12,7 @@ pub(crate) const TOPIC_MAX: usize = 249;
 /// It follows from the stored message, so that a destination's template or field mapping does not move the record.
 #[derive(Debug, Default)]
 pub(crate) struct Placement {
-    /// The order or alert that the message is about.
+    /// The order, alert or workflow that the message is about.
     subject: Option<String>,
     /// For `report_distributed`, the type of the report.
     report_type: Option<String>,
@@ -30,12 +31,13 @@ impl Placement {
             report_type: String,
         }
         let parsed = || serde_json::from_str::<Payload>(payload).unwrap_or_default();
-        let alert_id = || kind.starts_with("alert_").then(parsed)?.id;
+        let has_id = kind.starts_with("alert_") || ProgressType::NAMES.contains(&kind);
+        let payload_id = || has_id.then(parsed)?.id;
         let report = (kind == REPORT_DISTRIBUTED)
             .then(parsed)
             .and_then(|payload| payload.report_data);
         Self {
-            subject: order_id.or_else(alert_id),
+            subject: order_id.or_else(payload_id),
             report_type: report.map(|report| report.report_type),
         }
     }

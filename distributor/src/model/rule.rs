@@ -94,7 +94,9 @@ impl ParsedRule {
 
     /// Whether the event's type and time are those that the rule is for.
     pub(crate) fn covers(&self, event: &Event<'_>) -> bool {
-        self.created_at <= event.at && self.generation.knows(event.kind) && self.filter.allows(event.kind)
+        self.created_at <= event.at
+            && self.generation.admits(event.kind, &self.rule.conditions.events)
+            && self.filter.allows(event.kind)
     }
 
     /// Adds what this rule decides about an event that it covers.

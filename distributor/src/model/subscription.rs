@@ -9,6 +9,7 @@ use distributor_api::destination::Protocol;
 use distributor_api::secret::MASK;
 use distributor_api::subscription::{Channel, ReportType, Subscription, SubscriptionType};
 use error::{Error, ErrorKind, Result};
+use schedule::Schedule;
 
 use super::all_tenants;
 use super::allowance::Allowance;
@@ -20,7 +21,7 @@ use super::event::{Event, REPORT_DISTRIBUTED};
 use super::filter::Filter;
 use super::generation::Generation;
 use super::presentation::{Layout, Presentation, Source};
-use super::schedule::{Schedule, time_zone};
+use super::schedule::time_zone;
 use super::task::SubscriptionKey;
 use super::vault::Vault;
 
@@ -110,7 +111,7 @@ impl Listener {
             _ => spec.report_types.iter().any(|kind| kind.name() == event.kind) || self.filter.names(event.kind),
         };
         is_named
-            && self.stored.generation.knows(event.kind)
+            && self.stored.generation.admits(event.kind, &spec.filters.events)
             && self.stored.created_at <= event.at
             && self.stored.creator.sees(event.creator)
     }
@@ -118,7 +119,7 @@ impl Listener {
 
 pub(crate) fn schedule(spec: &Subscription) -> Result<Option<Schedule>> {
     let preferences = &spec.delivery_preferences;
-    let parse = |pattern: &String| Schedule::new(pattern, &preferences.timezone);
+    let parse = |pattern: &String| super::schedule::parse(pattern, &preferences.timezone);
     preferences.schedule.as_ref().map(parse).transpose()
 }
 

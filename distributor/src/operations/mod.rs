@@ -10,6 +10,7 @@
 //! - `callbacks`: the secret that signs them; `privacy`: exports and erases
 //! - `tenants`, `data_types`: change a tenant's settings and schemas
 //! - `messages`: opens and resends a message; `notices`: reports a destination's trouble
+//! - `progress`: publishes the starts and steps of workflows
 
 pub(crate) mod callbacks;
 pub(crate) mod change;
@@ -22,6 +23,7 @@ pub(crate) mod delete;
 pub(crate) mod messages;
 pub(crate) mod notices;
 pub(crate) mod privacy;
+pub(crate) mod progress;
 mod references;
 pub(crate) mod report_files;
 pub(crate) mod reports;

@@ -58,6 +58,14 @@ impl Router {
         Ok(router)
     }
 
+    /// False if routing the event would certainly have no effect.
+    pub(super) fn may_want(&self, event: &Event<'_>) -> bool {
+        self.stream_since.is_some()
+            || self.destinations.iter().any(|known| known.wants(event))
+            || self.listeners.iter().any(|listener| listener.covers(event))
+            || self.rules.iter().any(|rule| rule.covers(event))
+    }
+
     /// Applies the rules to an event, and passes it to the stream and the subscriptions. The caller stores its distribution.
     pub(super) fn route(&self, cx: &mut Context<'_>, event: &Event<'_>) -> Result<Routing> {
         let mut routing = self.apply_rules(cx, event)?;

@@ -22,8 +22,7 @@ async fn a_message_waits_until_somebody_has_a_queue_for_it() {
     let broker = tokio::task::spawn_blocking(Broker::start).await.unwrap().unwrap();
     let distributor = Distributor::start_with(&[&format!("--amqp-url={}", broker.url)]).await;
     let register = |name: &str, endpoint: &str| {
-        let body =
-            json!({ "name": name, "protocol": "AMQP", "configuration": { "endpoint": endpoint, "events": ["tick"] } });
+        let body = json!({ "name": name, "protocol": "AMQP", "configuration": { "endpoint": endpoint, "events": ["tick", "workflow_step_*"] } });
         distributor.call(Method::POST, "/destinations/register", body)
     };
     assert_eq!(register("wrong", "amqp://127.0.0.1/").await.0, 400);
@@ -45,4 +44,18 @@ async fn a_message_waits_until_somebody_has_a_queue_for_it() {
     assert_eq!((&body["type"], &body["data"]["n"]), (&json!("tick"), &json!(7)));
     message.ack().await;
     distributor.status(id, "completed").await;
+
+    let data = json!({ "id": "w1", "workflow": "patrol", "step": "fly", "sequence": 1 });
+    let event = json!({ "type": "workflow_step_failed", "timestamp_ms": clock::Clock::system().now(), "data": data });
+    let published = distributor.call(
+        Method::POST,
+        "/distribution/workflow-progress",
+        json!({ "events": [event] }),
+    );
+    assert_eq!(published.await.0, 200);
+    let body: Value = serde_json::from_slice(&ticks.next().await.unwrap().body).unwrap();
+    assert_eq!(
+        (&body["type"], &body["data"]["step"]),
+        (&json!("workflow_step_failed"), &json!("fly"))
+    );
 }

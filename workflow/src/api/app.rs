@@ -12,7 +12,6 @@ use http::request::Parts;
 use service::auth::Principal;
 use service::http::route::Input;
 use service::http::{ApiError, Json, Warnings};
-use tokio::sync::watch;
 use workflow_api::WorkflowId;
 
 use crate::callbacks::CallbackTokens;
@@ -29,7 +28,6 @@ pub(crate) struct App {
     pub(crate) client: ServiceClient,
     pub(crate) tokens: CallbackTokens,
     pub(crate) clock: Clock,
-    pub(crate) has_room: watch::Receiver<bool>,
 }
 
 impl App {
@@ -52,7 +50,7 @@ impl App {
 
     /// Fails if the database is full.
     pub(super) fn need_room(&self) -> Result<(), ApiError> {
-        if *self.has_room.borrow() {
+        if *self.engine.has_room.borrow() {
             return Ok(());
         }
         let full = "the database has reached KEEP_MAX_GB, and no workflow in it has ended";

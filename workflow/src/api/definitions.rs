@@ -5,11 +5,12 @@ use http::StatusCode;
 use service::http::{ApiError, Json, Path, Query, Warnings};
 use workflow_api::checks::DryRunQuery;
 use workflow_api::definitions::{AddedDefinition, ChangedDefinition, DefinitionList, StatusChange, VersionList};
+use workflow_api::triggers::TriggerList;
 use workflow_api::{DefinitionId, DefinitionStatus};
 
 use super::app::{AppState, JsonResult, Owner, reject_ignored_limits};
 use super::document_body::DocumentBody;
-use crate::engine::definitions;
+use crate::engine::{definitions, schedules, trigger_log};
 use crate::model::start_request::take_dry_run;
 use crate::store;
 use workflow_document::definition::Source;
@@ -43,8 +44,12 @@ pub(super) async fn add(
 }
 
 pub(super) async fn list(app: AppState, Owner(owner): Owner) -> JsonResult<DefinitionList> {
-    let definitions = app.read(move |_, tx| Ok(store::definitions::list(tx, &owner)?)).await?;
-    Ok(Json(DefinitionList { definitions }))
+    app.read(move |engine, tx| {
+        let mut definitions = store::definitions::list(tx, &owner)?;
+        trigger_log::annotate(engine, tx, &owner, None, &mut definitions)?;
+        Ok(Json(DefinitionList { definitions }))
+    })
+    .await
 }
 
 pub(super) async fn versions(
@@ -64,8 +69,24 @@ pub(super) async fn versions(
             let stored = definitions::find(tx, &owner, &id, Some(&newest.version))?;
             newest.warnings = engine.definition(tx, &stored.document_hash)?.warnings.clone();
         }
+        trigger_log::annotate(engine, tx, &owner, Some(&id), &mut versions)?;
         let id = id.clone();
         Ok(Json(VersionList { id, versions }))
+    })
+    .await
+}
+
+pub(super) async fn triggers(
+    app: AppState,
+    Owner(owner): Owner,
+    Path(id): Path<DefinitionId>,
+) -> JsonResult<TriggerList> {
+    app.read(move |engine, tx| {
+        if !store::definitions::exists(tx, &owner, &id)? {
+            return Err(Error::not_found(format!("no workflow {id:?}")));
+        }
+        let items = store::trigger_log::list(tx, &engine.vault, &owner, &id)?;
+        Ok(Json(TriggerList { items }))
     })
     .await
 }
@@ -76,10 +97,11 @@ pub(super) async fn set_status(
     Path((id, version)): Path<(DefinitionId, String)>,
     Json(StatusChange { status }): Json<StatusChange>,
 ) -> JsonResult<ChangedDefinition> {
-    app.write(move |_, tx, _| {
+    app.write(move |engine, tx, now| {
         if !store::definitions::set_status(tx, &owner, &id, &version, status)? {
             return Err(Error::not_found(format!("no version {version:?} of a workflow {id:?}")));
         }
+        schedules::follow(engine, tx, &owner, &id, &version, now)?;
         let (id, version) = (id.clone(), version.clone());
         Ok(Json(ChangedDefinition { id, version, status }))
     })
@@ -94,11 +116,12 @@ pub(super) async fn remove(
     Path((id, version)): Path<(DefinitionId, String)>,
 ) -> JsonResult<ChangedDefinition> {
     reject_ignored_limits(&warnings, &["dry_run"])?;
-    app.write(move |_, tx, now| {
+    app.write(move |engine, tx, now| {
         let stored = definitions::find(tx, &owner, &id, Some(&version))?;
         if !store::definitions::delete(tx, &owner, &stored, now)? {
             return Err(Error::conflict("the version was changed meanwhile; try again"));
         }
+        schedules::follow(engine, tx, &owner, &id, &version, now)?;
         Ok(Json(ChangedDefinition {
             id: stored.id,
             version: stored.version,

@@ -134,6 +134,13 @@ fn definition_routes() -> Table {
             )
             .example("id", "two-legs")
             .errors(&[404]),
+        get("/workflow-definitions/{id}/triggers", View, definitions::triggers)
+            .doc(
+                "listTriggers",
+                "List the latest events and ticks of a definition, with their outcome",
+            )
+            .example("id", "two-legs")
+            .errors(&[404]),
         put("/workflow-definitions/{id}/{version}", Admin, definitions::set_status)
             .doc("setDefinitionStatus", "Change the status of a version")
             .example("id", "two-legs")
@@ -177,14 +184,16 @@ fn unprefixed_routes(served: &str) -> Table {
             "getPerformance",
             "Get figures about the workflows of the last day, by definition",
         ),
-        post("/admin/workflows/cleanup", Admin, bulk::clean_up).doc("cleanUp", "Delete workflows that ended long ago"),
+        post("/admin/workflows/cleanup", Admin, bulk::clean_up)
+            .doc("cleanUp", "Delete workflows that ended long ago")
+            .description(served),
     ];
     let webhook = post("/webhooks", Admin, webhooks::register)
         .doc("addWebhook", "Subscribe a URL to notifications about workflows")
         .response::<DestinationWithSecret>(201, "The distributor's response, with the signing secret")
         .errors(&[409]);
     Routes::new()
-        .group("workflows", workflows.map(|route| route.description(served)))
+        .group("workflows", workflows)
         .group("services", [webhook.description(served)])
 }
 

@@ -228,6 +228,7 @@ pub(super) fn progress(
         definition: row.definition_id.clone(),
         business_key: state.keys.business_key.clone(),
         progress: (100 * state.ended_steps() / state.steps.len().max(1)) as f64 / 100.0,
+        scheduled_at: state.scheduled_at,
         current_step: current.map(|step| definition.steps[step].id.clone()),
         started_at: state.started_at,
         completed_at: state.ended_at,

@@ -8,6 +8,7 @@ use db_service::vault::Vault;
 use error::Result;
 use expr::Json;
 use lru::LruCache;
+use tokio::sync::watch;
 use workflow_api::StepId;
 
 use super::cache::StateCache;
@@ -33,6 +34,8 @@ pub(crate) struct Engine {
     pub(crate) configured: Arc<ConfiguredServices>,
     pub(crate) metrics: Arc<WorkflowMetrics>,
     pub(crate) vault: Vault,
+    /// False while the database is full.
+    pub(crate) has_room: watch::Receiver<bool>,
     /// Parsed documents by hash.
     cache: Mutex<LruCache<String, Arc<Definition>>>,
     states: Mutex<StateCache>,
@@ -46,6 +49,7 @@ impl Engine {
             configured,
             metrics,
             vault,
+            has_room: watch::channel(true).1,
             cache,
             states: Mutex::new(StateCache::new()),
             scopes: ScopeCache::new(),

@@ -12,6 +12,7 @@ use workflow_api::definitions::AddedDefinition;
 use workflow_api::{DefinitionId, DefinitionStatus};
 
 use super::context::Engine;
+use super::schedules;
 use crate::store;
 use crate::store::definitions::VersionRow;
 use workflow_document::Level;
@@ -32,6 +33,7 @@ pub(crate) fn add(
     let hash = store::definitions::put_document(tx, &engine.vault, document, now)?;
     let status = definition.status.unwrap_or(DefinitionStatus::Active);
     if store::definitions::insert(tx, owner, definition, status, &hash, now)? {
+        schedules::follow(engine, tx, owner, &definition.id, &definition.version, now)?;
         return Ok((added(engine, tx, owner, definition, status, now)?, true));
     }
     let existing = find(tx, owner, &definition.id, Some(&definition.version))?;
@@ -43,6 +45,7 @@ pub(crate) fn add(
     {
         return Err(Error::conflict("the draft was changed meanwhile; try again"));
     }
+    schedules::follow(engine, tx, owner, &definition.id, &definition.version, now)?;
     Ok((added(engine, tx, owner, definition, status, now)?, false))
 }
 

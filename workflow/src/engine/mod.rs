@@ -4,6 +4,7 @@
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
 //! - `dry_run`: how a workflow would begin
 //! - `children`: what parents and children ask of each other; `scopes`: what items read of their parent
+//! - `schedules`: starts at recurring times; `trigger_log`: what became of events and ticks; `progress`: publishes starts and steps
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
 //! - `cache`: large states between their transitions; `attempts`: how the calls of a workflow fare
 
@@ -17,8 +18,11 @@ pub(crate) mod definitions;
 pub(crate) mod dry_run;
 pub(crate) mod events;
 mod notify;
+pub(crate) mod progress;
+pub(crate) mod schedules;
 mod scopes;
 pub(crate) mod start;
 pub(crate) mod transition;
+pub(crate) mod trigger_log;
 
 pub(crate) use context::Engine;

@@ -34,6 +34,14 @@ impl Snapshot {
         }
     }
 
+    /// Whether the workflow has started since, or was retried after its end.
+    pub(super) fn precedes_start(&self, state: &State) -> bool {
+        let was_idle = self.status == WorkflowStatus::Pending || self.status.has_ended();
+        // Undoing a completed child is no start.
+        let is_undone = self.status == WorkflowStatus::Completed;
+        was_idle && !is_undone && (state.status, state.ended_at) != (self.status, self.ended_at)
+    }
+
     /// The name of each notification that is due in `state`, and the step that it is about.
     fn changes(&self, definition: &Definition, state: &State) -> Vec<(String, Option<usize>)> {
         let mut changes = Vec::new();
@@ -84,6 +92,7 @@ pub(super) fn notify(
             owner: owner.clone(),
             message: submission(&name, data.clone(), state.keys.data_subject.as_deref()),
             chain: state.chain.clone(),
+            is_progress: false,
         };
         Task::Notify(db::Json(task)).enqueue(tx, vault, &id, now)?;
         if step.is_none() {

@@ -1,24 +1,29 @@
-//! Starts workflows, at most once per key: on request, or because of an event.
+//! Starts workflows, at most once per key: on request, because of an event, or on a schedule.
 //!
 //! Nobody waits for the response to a triggered start. So one that cannot run is stored as a failed workflow, with the reason.
 
 use api_common::TenantId;
+use api_common::chain::Chain;
 use clock::Timestamp;
 use db::Transaction;
 use error::{Error, Result};
 use expr::Values;
 use uuid::Uuid;
-use workflow_api::WorkflowStatus;
+use workflow_api::triggers::TriggerOutcome;
 use workflow_api::workflows::Started;
+use workflow_api::{WorkflowId, WorkflowStatus};
 
 use super::chains::Link;
 use super::context::Engine;
 use super::definitions;
 use super::transition::LockedWorkflow;
+use super::trigger_log::NewEntry;
 use crate::model::event::Event;
+use crate::model::keys::Keys;
 use crate::model::start_request::{StartPlan, StartRequest, Target};
 use crate::model::state::State;
 use crate::store;
+use crate::store::definitions::VersionRow;
 use crate::store::privacy::Person;
 use crate::store::queue::StartTask;
 use crate::store::workflows::{self, WorkflowRow};
@@ -112,10 +117,11 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
             Ok(true) => {}
             Ok(false) => {
                 let (owner, definition) = (owner.as_str(), plan.definition_id.as_str());
-                for warning in warnings {
+                for warning in &warnings {
                     tracing::warn!(owner, definition, warning, "an event started no workflow");
                 }
-                return Ok(());
+                let entry = NewEntry::of_event(task, now).warnings(&warnings);
+                return entry.record(engine, tx, TriggerOutcome::ConditionFalse);
             }
             Err(error) => return fail_triggered(engine, tx, task, &format!("trigger.condition: {error}"), now),
         }
@@ -139,13 +145,51 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
     };
     state.triggered_at = task.triggered_at;
     warnings.extend(state.override_keys(&definition));
+    let entry = NewEntry::of_event(task, now).workflow(&state.id).warnings(&warnings);
     let row = insert_triggered(engine, tx, task, state, now)?;
-    let events = [Event::Started]
+    LockedWorkflow::new(engine, row, definition).apply_events(tx, started_with(&warnings), now)?;
+    entry.record(engine, tx, TriggerOutcome::Started)
+}
+
+/// Starts the workflow of a tick, and returns it with its warnings. `None` if a deleted definition of the same id has done that.
+pub(super) fn scheduled(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    version: &VersionRow,
+    input: expr::Json,
+    tick: Timestamp,
+    now: Timestamp,
+) -> Result<Option<(WorkflowId, Vec<String>)>> {
+    let plan = StartPlan {
+        definition_id: version.id.clone(),
+        version: version.version.clone(),
+        document_hash: version.document_hash.clone(),
+        input,
+        key: format!("schedule {} {tick}", version.id),
+        body_hash: String::new(),
+        follows: false,
+        cause: Chain::default(),
+        keys: Keys::default(),
+    };
+    if workflows::find_by_key(tx, owner, &plan.key)?.is_some() {
+        return Ok(None);
+    }
+    let definition = engine.definition(tx, &plan.document_hash)?;
+    let mut state = new_state(&plan, &definition);
+    state.chain = link(owner, &plan, &state).admit_or_reject(tx, now)?;
+    state.scheduled_at = Some(tick);
+    let (id, warnings) = (state.id.clone(), state.fill_keys(&definition));
+    let row = workflows::insert(tx, &engine.vault, owner, &plan, state, now)?;
+    LockedWorkflow::new(engine, row, definition).apply_events(tx, started_with(&warnings), now)?;
+    Ok(Some((id, warnings)))
+}
+
+/// The first events of a workflow whose warnings nobody gets in a response.
+fn started_with(warnings: &[String]) -> impl Iterator<Item = Event> {
+    [Event::Started]
         .into_iter()
-        .chain(warnings.into_iter().map(Event::Warned));
-    LockedWorkflow::new(engine, row, definition)
-        .apply_events(tx, events, now)
-        .map(drop)
+        .chain(warnings.iter().cloned().map(Event::Warned))
 }
 
 /// Stores a triggered workflow as failed before its first step. Its end is no event, because that could continue a chain.
@@ -165,7 +209,9 @@ pub(crate) fn fail_triggered(
     (state.status, state.reason) = (WorkflowStatus::Failed, Some(format!("it was not run: {reason}")));
     (state.started_at, state.ended_at) = (now, Some(now));
     engine.metrics.count_end(tx, &state, now);
-    insert_triggered(engine, tx, task, state, now).map(drop)
+    let row = insert_triggered(engine, tx, task, state, now)?;
+    let entry = NewEntry::of_event(task, now).workflow(&row.state.id).reason(reason);
+    entry.record(engine, tx, TriggerOutcome::Error)
 }
 
 /// Stores a triggered workflow. It has consumed its trigger, so a step that waits for the same name gets the next event.

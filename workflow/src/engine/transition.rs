@@ -16,6 +16,7 @@ use workflow_api::{WorkflowId, WorkflowStatus};
 use super::children::Family;
 use super::context::Engine;
 use super::notify::{Snapshot, notify};
+use super::progress;
 use super::{approvals, events};
 use crate::model::apply::apply;
 use crate::model::attempt::KEY_LIFETIME;
@@ -107,6 +108,7 @@ impl<'a> LockedWorkflow<'a> {
         let vault = &self.engine.vault;
         before.steps = workflows::update(tx, vault, &mut self.row, &self.definition)?;
         self.next.has_others |= notify(tx, vault, &self.row, &self.definition, &before, now)?;
+        progress::record(self.engine, tx, &self.row, &self.definition, &before, now)?;
         self.engine.metrics.count_end(tx, &self.row.state, now);
         Ok(Transition {
             status,

@@ -8,6 +8,12 @@ use super::event::{CallResult, Event, Purpose};
 /// Longest details of a line, in characters.
 const DETAILS_MAX: usize = 1_000;
 
+/// Shortens a text, and replaces NUL, which a service may send and PostgreSQL does not store.
+pub(crate) fn storable(text: &str) -> String {
+    let shortened: String = text.chars().take(DETAILS_MAX).collect();
+    shortened.replace('\0', "\u{fffd}")
+}
+
 /// One line of the log.
 #[derive(Debug)]
 pub(crate) struct Line {
@@ -17,16 +23,8 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    /// Shortens the details, and replaces NUL, which a service may send and PostgreSQL does not store.
     pub(crate) fn new(event: LogEvent, step: Option<usize>, details: Option<&str>) -> Self {
-        let storable = |letter| {
-            if letter == '\0' {
-                char::REPLACEMENT_CHARACTER
-            } else {
-                letter
-            }
-        };
-        let details = details.map(|text| text.chars().take(DETAILS_MAX).map(storable).collect());
+        let details = details.map(storable);
         Self { event, step, details }
     }
 

@@ -11,6 +11,7 @@
 //! - `children`: `for_each` and child workflows
 //! - `evaluate`: the errors and warnings of expressions
 //! - `attempt`: when a call is retried; `history`: what is kept of each attempt
+//! - `schedule`: which ticks start a workflow; `progress`: which starts and steps are published
 //! - `start_request`, `external`, `services`: what requests may contain; `statistics`: figures about past runs
 
 pub(crate) mod apply;
@@ -25,12 +26,14 @@ pub(crate) mod history;
 pub(crate) mod keys;
 pub(crate) mod log;
 mod machine;
+pub(crate) mod progress;
 mod race;
 #[cfg(test)]
 mod random;
 mod retry;
 #[cfg(test)]
 mod scenarios;
+pub(crate) mod schedule;
 pub(crate) mod services;
 mod start;
 pub(crate) mod start_request;

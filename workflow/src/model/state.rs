@@ -46,6 +46,9 @@ pub(crate) struct State {
     /// When the event that triggered the workflow arrived.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
     pub(crate) triggered_at: Option<Timestamp>,
+    /// The tick of the schedule that started the workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
+    pub(crate) scheduled_at: Option<Timestamp>,
     #[serde(with = "clock::millis")]
     pub(crate) started_at: Timestamp,
     #[serde(default, with = "clock::millis::option")]
@@ -88,6 +91,12 @@ impl PartialEq for Input {
     }
 }
 
+/// What expressions read as `workflow`.
+pub(crate) fn workflow_values(id: &WorkflowId, scheduled_at: Option<Timestamp>) -> Values {
+    let scheduled_at = scheduled_at.map(|at| ("scheduled_at", Values::new(&at.to_string())));
+    Values::object([("id", Values::new(id))].into_iter().chain(scheduled_at))
+}
+
 impl State {
     /// A workflow that has not begun.
     pub(crate) fn new(id: WorkflowId, definition: &Definition, input: Json) -> Self {
@@ -107,6 +116,7 @@ impl State {
             outer: Outer::default(),
             output: Json::Null,
             triggered_at: None,
+            scheduled_at: None,
             started_at: Timestamp::EPOCH,
             ended_at: None,
             steps: definition
@@ -152,7 +162,7 @@ impl State {
             Values::object([
                 ("input", self.input.values()),
                 ("steps", steps),
-                ("workflow", Values::object([("id", Values::new(&self.id))])),
+                ("workflow", workflow_values(&self.id, self.scheduled_at)),
             ])
         })
     }

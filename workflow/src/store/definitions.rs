@@ -8,6 +8,7 @@ use db_service::vault::{StoredJson, Vault};
 use expr::Json;
 use serde::{Deserialize, Serialize};
 use workflow_api::definitions::DefinitionVersion;
+use workflow_api::triggers::ActiveTrigger;
 use workflow_api::{DefinitionId, DefinitionStatus};
 
 use workflow_document::Level;
@@ -23,6 +24,7 @@ pub(crate) struct VersionRow {
     pub(crate) version: String,
     pub(crate) status: DefinitionStatus,
     pub(crate) document_hash: String,
+    trigger_event: Option<String>,
     created_at: Timestamp,
 }
 
@@ -33,6 +35,7 @@ impl VersionRow {
             version,
             status,
             created_at,
+            trigger_event,
             ..
         } = self;
         DefinitionVersion {
@@ -41,6 +44,8 @@ impl VersionRow {
             status,
             created_at,
             document,
+            schedule: None,
+            trigger: trigger_event.map(|event| ActiveTrigger { event }),
             warnings: Vec::new(),
         }
     }
@@ -137,6 +142,12 @@ pub(crate) fn delete(
     tx.execute(touch, params![row.document_hash, now])?;
     let sql = "DELETE FROM workflow_definitions WHERE owner = $1 AND id = $2 AND version = $3 AND status = $4 AND document_hash = $5";
     Ok(tx.execute(sql, params![owner, row.id, row.version, row.status, row.document_hash])? > 0)
+}
+
+/// Whether a definition has any version.
+pub(crate) fn exists(tx: &mut dyn Transaction, owner: &TenantId, id: &DefinitionId) -> Result<bool, DbError> {
+    let sql = "SELECT 1 FROM workflow_definitions WHERE owner = $1 AND id = $2 LIMIT 1";
+    Ok(!tx.query(sql, params![owner, id])?.is_empty())
 }
 
 /// False if there is no such version.

@@ -11,13 +11,16 @@ pub(crate) mod lists;
 pub(crate) mod parts;
 mod planner;
 pub(crate) mod privacy;
+pub(crate) mod progress;
 pub(crate) mod queue;
 pub(crate) mod retention;
+pub(crate) mod schedules;
 pub(crate) mod secrets;
 pub(crate) mod services;
 pub(crate) mod statistics;
 #[cfg(test)]
 pub(crate) mod testing;
+pub(crate) mod trigger_log;
 pub(crate) mod workflows;
 
 use db::Migrations;
@@ -31,4 +34,5 @@ pub(crate) const MIGRATIONS: Migrations = Migrations(&[
     include_str!("../../migrations/0005_parts.sql"),
     include_str!("../../migrations/0006_runs.sql"),
     include_str!("../../migrations/0007_attempts.sql"),
+    include_str!("../../migrations/0008_triggers.sql"),
 ]);

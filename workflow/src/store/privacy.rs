@@ -90,6 +90,8 @@ pub(crate) fn delete_events(tx: &mut dyn Transaction, person: &Person, limit: us
     for Row { name, id } in &events {
         let sql = "DELETE FROM events WHERE owner = $1 AND name = $2 AND id = $3";
         tx.send(sql, params![person.owner, name, id])?;
+        let sql = "DELETE FROM trigger_log WHERE owner = $1 AND event = $2 AND event_id = $3";
+        tx.send(sql, params![person.owner, name, id])?;
         tx.send(
             "DELETE FROM jobs WHERE state = 'waiting' AND lane = 'start' AND substr(id, 1, length($1)) = $1",
             params![format!("{} trigger {name} {id} ", person.owner)],

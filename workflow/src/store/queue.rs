@@ -10,7 +10,7 @@ use db_service::vault::Vault;
 use jobs::queue::{self, NewJob};
 use jobs::{JobState, NEVER, Priority};
 use serde::{Deserialize, Serialize};
-use workflow_api::{EventId, WorkflowId};
+use workflow_api::{DefinitionId, EventId, WorkflowId};
 
 use crate::model::children::messages::{Order, Report};
 use crate::model::event::{CallPlan, JobKey};
@@ -35,6 +35,8 @@ pub(crate) enum Task {
     Arrival(Json<ArrivalTask>),
     /// Starts a workflow that an event has triggered.
     Start(Json<StartTask>),
+    /// Handles the next tick of a definition's schedule.
+    Tick(Json<TickTask>),
     /// Submits a notification to the distributor.
     #[serde(rename = "tell")]
     Notify(Json<NotifyTask>),
@@ -96,12 +98,32 @@ pub(crate) struct StartTask {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TickTask {
+    pub(crate) owner: TenantId,
+    pub(crate) definition: DefinitionId,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct NotifyTask {
     pub(crate) owner: TenantId,
     /// The body of the request to the distributor.
     pub(crate) message: expr::Json,
     #[serde(default)]
     pub(crate) chain: Chain,
+    /// Whether `message` is a batch of starts and steps, and not a submission.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_progress: bool,
+}
+
+impl NotifyTask {
+    /// The distributor's route for it.
+    pub(crate) fn path(&self) -> &'static str {
+        if self.is_progress {
+            "distribution/workflow-progress"
+        } else {
+            "distribution/submit"
+        }
+    }
 }
 
 /// The lane of an owner's calls to a service. The prefix keeps it distinct from other lanes.
@@ -124,7 +146,7 @@ impl Task {
                 vault.seal_payload(body)?.into_column()
             }
             // These hold only ids and names.
-            Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) | Self::Order(_) => body,
+            Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) | Self::Order(_) | Self::Tick(_) => body,
         };
         let job = |lane, priority, expires_at: Timestamp| NewJob {
             id,
@@ -144,9 +166,12 @@ impl Task {
                 queue::enqueue_again(tx, &job("wake", Priority::Normal, NEVER))
             }
             Self::Order(_) | Self::Report(_) => queue::enqueue_again(tx, &job("children", Priority::Normal, NEVER)),
+            Self::Tick(_) => queue::enqueue_again(tx, &job("schedule", Priority::High, NEVER)),
             Self::Start(_) => queue::enqueue_new(tx, &job("start", Priority::Normal, NEVER)).map(drop),
             Self::Notify(notify) => {
-                let lane = format!("tell/{}", notify.owner);
+                // Progress has its own lane, so that a backlog of it delays no other notification.
+                let prefix = if notify.is_progress { "progress" } else { "tell" };
+                let lane = format!("{prefix}/{}", notify.owner);
                 queue::enqueue(tx, &job(&lane, Priority::Low, due_at + NOTIFY_TIMEOUT))
             }
         }

@@ -22,4 +22,5 @@ mod responses;
 mod settings;
 mod shop;
 mod stories;
+mod triggers;
 mod undo;

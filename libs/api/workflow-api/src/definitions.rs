@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::DefinitionId;
 use crate::status::DefinitionStatus;
+use crate::triggers::{ActiveSchedule, ActiveTrigger};
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Added")]
@@ -31,7 +32,14 @@ pub struct DefinitionVersion {
     #[serde(default, skip_serializing_if = "Json::is_null")]
     #[schemars(extend("type" = "object"))]
     pub document: Json,
-    /// Probable mistakes in the document. Only the newest active version has them.
+    /// Only the newest active version is scheduled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<ActiveSchedule>,
+    /// Only the newest active version is triggered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<ActiveTrigger>,
+    /// The latest problem of its trigger or schedule and, with `document`, probable mistakes in that. Only the newest active
+    /// version has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -32,6 +32,8 @@ pub const ATTEMPTS_DEFAULT: u32 = 3;
 pub const ATTEMPTS_MAX: u32 = 100;
 /// Most headers of a call.
 pub const HEADERS_MAX: usize = 32;
+/// Longest cron pattern, in characters.
+pub const CRON_MAX: usize = 256;
 /// Most options of a human task, and the most characters of one.
 pub const OPTIONS_MAX: usize = 20;
 pub const OPTION_MAX: usize = 100;
@@ -76,6 +78,8 @@ pub struct Document {
     pub business_key: Option<TextOrNumber>,
     /// The person whose data a run holds, such as `${input.customer}`. That data can be exported and erased.
     pub data_subject: Option<TextOrNumber>,
+    /// Starts a stored definition at recurring times.
+    pub schedule: Option<Schedule>,
     /// Steps without dependencies start at once, in parallel.
     #[schemars(length(min = 1, max = STEPS_MAX))]
     pub steps: Vec<Step>,
@@ -120,6 +124,44 @@ pub enum HeaderValue {
     Text(String),
     Number(f64),
     Boolean(bool),
+}
+
+/// The times at which a stored definition starts. A workflow reads its time as `workflow.scheduled_at`.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct Schedule {
+    /// Minute, hour, day, month and weekday, or a name such as `@daily`. With six fields, the first is the second.
+    #[schemars(length(max = CRON_MAX), example = &"0 6 * * 1-5")]
+    pub cron: String,
+    /// A name in the IANA database; by default `UTC`.
+    #[schemars(example = &"Europe/Rome")]
+    pub timezone: Option<String>,
+    /// The input of each workflow.
+    #[serde(default)]
+    pub input: Json,
+    /// Which ticks still start after the service was down; by default `latest`.
+    pub missed: Option<MissedTicks>,
+    /// Whether a tick starts while the previous tick's workflow is open; by default `allow`.
+    pub overlap: Option<Overlap>,
+}
+
+named_enum! {
+    /// Which ticks start although they are more than a minute late.
+    pub enum MissedTicks {
+        /// The latest, unless a newer one is on time.
+        Latest = "latest",
+        /// The latest 100.
+        All = "all",
+        /// None.
+        Skip = "skip",
+    }
+}
+
+named_enum! {
+    /// What a tick does while the previous tick's workflow is open.
+    pub enum Overlap {
+        Allow = "allow",
+        Skip = "skip",
+    }
 }
 
 /// The event that starts a stored definition, and becomes its input.

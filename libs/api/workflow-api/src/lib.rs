@@ -19,9 +19,11 @@ pub mod events;
 mod ids;
 pub mod inputs;
 pub mod privacy;
+pub mod progress;
 pub mod services;
 pub mod statistics;
 mod status;
+pub mod triggers;
 pub mod workflows;
 
 pub use ids::{DefinitionId, EventId, ServiceName, StepId, WorkflowId};

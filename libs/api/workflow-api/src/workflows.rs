@@ -98,6 +98,9 @@ pub struct Progress {
     #[schemars(range(min = 0, max = 1))]
     pub progress: f64,
     pub current_step: Option<StepId>,
+    /// The tick of the schedule that started it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scheduled_at: Option<Timestamp>,
     pub started_at: Timestamp,
     pub completed_at: Option<Timestamp>,
     /// Estimated from recent runs of the same definition.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use api_common::Finding;
 use clock::Timestamp;
-use expr::{Condition, Template};
-use workflow_api::document::Role;
+use expr::{Condition, Json, Template};
+use workflow_api::document::{MissedTicks, Overlap, Role};
 use workflow_api::{DefinitionId, DefinitionStatus, ServiceName, StepId};
 
 use crate::inputs::Inputs;
@@ -31,6 +31,7 @@ pub struct Definition {
     /// The indexes of all steps, each after those that it depends on.
     pub sorted: Vec<usize>,
     pub trigger: Option<Trigger>,
+    pub schedule: Option<Box<Schedule>>,
     /// The templates of the keys by which a run is found. They read only `input`.
     pub business_key: Option<Template>,
     pub data_subject: Option<Template>,
@@ -90,6 +91,16 @@ pub enum Referent {
 pub struct Trigger {
     pub event: String,
     pub condition: Option<Condition>,
+}
+
+/// The times at which a workflow starts. Each of them is a *tick*.
+#[derive(Debug)]
+pub struct Schedule {
+    pub times: schedule::Schedule,
+    pub timezone: String,
+    pub input: Json,
+    pub missed: MissedTicks,
+    pub overlap: Overlap,
 }
 
 /// A step.
@@ -242,7 +253,12 @@ impl Kind {
 impl Definition {
     /// Warnings about the fixed times that a workflow cannot wait for if it starts at `now`.
     pub fn time_warnings(&self, now: Timestamp) -> impl Iterator<Item = Finding> {
-        self.steps.iter().enumerate().filter_map(move |(number, step)| {
+        let is_over = self
+            .schedule
+            .as_ref()
+            .is_some_and(|schedule| schedule.times.next(now).is_none());
+        let over = is_over.then(|| finding("schedule.cron", "schedule.cron has no time in the future".to_owned()));
+        let waits = self.steps.iter().enumerate().filter_map(move |(number, step)| {
             let Kind::Wait(Time::At { fixed: Some(at), .. }) = &step.kind else {
                 return None;
             };
@@ -259,7 +275,8 @@ impl Definition {
                 step: Some(step.id.to_string()),
                 ..finding(&field, format!("{field} {issue} (step {:?})", step.id))
             })
-        })
+        });
+        waits.chain(over)
     }
 
     /// The index of the step with this id.

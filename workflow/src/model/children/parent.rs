@@ -91,7 +91,12 @@ impl Machine<'_> {
                 (step.id.clone(), readable)
             });
         let (input, steps) = (self.state.input().clone(), ended.collect());
-        let scope = Scope { list, input, steps };
+        let scope = Scope {
+            list,
+            input,
+            scheduled_at: self.state.scheduled_at,
+            steps,
+        };
         self.reserve("for_each", scope.memory_bytes())?;
         self.command(ChildCommand::StoreScope { step, scope });
         Ok(())

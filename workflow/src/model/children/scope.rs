@@ -5,12 +5,15 @@ use serde::{Deserialize, Serialize};
 use workflow_api::{StepId, WorkflowId};
 use workflow_document::size::memory_bytes;
 
+use crate::model::state::workflow_values;
 use crate::model::step_state::StepState;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Scope {
     pub(crate) list: Vec<Json>,
     pub(crate) input: Json,
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
+    pub(super) scheduled_at: Option<clock::Timestamp>,
     /// The steps that had ended.
     pub(super) steps: Vec<(StepId, StepState)>,
 }
@@ -22,7 +25,7 @@ impl Scope {
         Values::object([
             ("input", Values::from_json(&self.input)),
             ("steps", Values::object(steps)),
-            ("workflow", Values::object([("id", Values::new(parent))])),
+            ("workflow", workflow_values(parent, self.scheduled_at)),
         ])
     }
 

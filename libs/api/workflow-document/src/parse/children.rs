@@ -59,6 +59,7 @@ pub(super) fn for_each(fields: &Fields<'_>, outline: &Outline<'_>, number: usize
         sorted: inner.graph.sorted,
         references: Vec::new(),
         trigger: None,
+        schedule: None,
         business_key: None,
         data_subject: None,
         warnings: Vec::new(),

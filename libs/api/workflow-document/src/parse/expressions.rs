@@ -88,8 +88,8 @@ impl Expressions<'_> {
             ["input", ..] => return check_input(site, path, self.outline.has_trigger),
             ["item", ..] => return check_item(site, all),
             ["steps", id, rest @ ..] => return self.check_step(site, all, id, rest),
-            ["workflow", name, ..] => unknown_field("workflow", name, &["id"]),
             ["result", ..] if self.moment == Moment::End => None,
+            ["workflow", name, ..] => unknown_field("workflow", name, &["id", "scheduled_at"]),
             ["result", name, ..] if self.outline.types[self.step] == Some(StepType::HumanTask) => {
                 unknown_field("result", name, OF_DECISION)
             }

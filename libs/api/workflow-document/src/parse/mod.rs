@@ -8,7 +8,7 @@
 //! - `findings`: collects errors and warnings
 //! - `names`: which fields exist, and which misspellings are rejected
 //! - `outline`: the ids, types and dependencies of all steps
-//! - `step`, `action`, `events`, `inputs`, `keys`, `children`: the parts of a document
+//! - `step`, `action`, `events`, `inputs`, `keys`, `children`, `schedule`: the parts of a document
 //! - `compile`: compiles expressions; `expressions`: checks what they read
 
 mod action;
@@ -24,6 +24,7 @@ mod keys;
 mod names;
 mod outline;
 mod retry;
+mod schedule;
 mod step;
 #[cfg(test)]
 mod tests;
@@ -55,11 +56,7 @@ pub(crate) struct Parsed {
 pub(crate) fn parse(document: &Json, source: Source, level: Level) -> Parsed {
     let context = Context::new(source, level);
     let definition = definition(document, &context).ok();
-    let inputs = Inputs {
-        declared: context.input.into_inner(),
-        read: context.input_paths.into_inner(),
-        has_trigger: !document.get("workflow").unwrap_or(document)["trigger"].is_null(),
-    };
+    let inputs = known_inputs(document, &context);
     let (errors, references) = (context.errors.into_inner(), context.references.into_inner());
     Parsed {
         definition: definition.filter(|_| errors.count() == 0).map(|definition| Definition {
@@ -71,6 +68,15 @@ pub(crate) fn parse(document: &Json, source: Source, level: Level) -> Parsed {
         references,
         errors,
         warnings: context.warnings.into_inner(),
+    }
+}
+
+/// The inputs that the document declares, and those that its expressions so far read.
+fn known_inputs(document: &Json, context: &Context) -> Inputs {
+    Inputs {
+        declared: context.input.get().cloned(),
+        read: context.input_paths.borrow().clone(),
+        has_trigger: !document.get("workflow").unwrap_or(document)["trigger"].is_null(),
     }
 }
 
@@ -109,7 +115,10 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
     let trigger = fields.object("trigger");
     let trigger = trigger.and_then(|trigger| trigger.as_ref().map(events::trigger).transpose());
     if fields.source() == Source::Inline {
-        for name in ["trigger", "status"].into_iter().filter(|name| fields.is_set(name)) {
+        for name in ["trigger", "schedule", "status"]
+            .into_iter()
+            .filter(|name| fields.is_set(name))
+        {
             fields.warn(
                 name,
                 "has no effect unless the document is stored with POST /workflow-definitions",
@@ -117,6 +126,10 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
         }
     }
     let [business_key, data_subject] = ["business_key", "data_subject"].map(|field| keys::template(&fields, field));
+    let schedule = fields.object("schedule").and_then(|schedule| {
+        let parse = |schedule| schedule::parse(&schedule, &known_inputs(document, context)).map(Box::new);
+        schedule.map(parse).transpose()
+    });
     Ok(Definition {
         id: id?.into(),
         version: version?,
@@ -129,6 +142,7 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
         item: None,
         sorted: outline.graph.sorted,
         trigger: trigger?,
+        schedule: schedule?,
         business_key: business_key?,
         data_subject: data_subject?,
         warnings: Vec::new(),

@@ -104,6 +104,9 @@ const KEYWORD_SYNONYMS: &[(&str, &str)] = &[
     ("signal", "event_wait"),
     ("approval", "human_task"),
     ("manual", "human_task"),
+    ("tz", "timezone"),
+    ("zone", "timezone"),
+    ("cron", "schedule"),
     ("child", "workflow"),
     ("subflow", "workflow"),
     ("sub_workflow", "workflow"),
@@ -276,6 +279,12 @@ fn check_group(fields: &Fields<'_>) {
 /// Checks that a part of a step, or the trigger, has only the fields of `T`.
 pub(super) fn check_part<T: DeserializeOwned>(fields: &Fields<'_>) {
     check_names(fields, field_names::<T>(), GUARDS);
+}
+
+/// Checks that the schedule has only its own fields. Without any one of them, it would start something else or at other times.
+pub(super) fn check_schedule(fields: &Fields<'_>) {
+    let known = field_names::<workflow_api::document::Schedule>();
+    check_names(fields, known, known);
 }
 
 fn check_names(fields: &Fields<'_>, known: &[&str], guards: &[&str]) {

@@ -1,0 +1,77 @@
+//! Reads `schedule`.
+
+use api_common::Finding;
+use api_common::checks::is_line;
+use clock::Timestamp;
+use schedule::{ListedTimes, time_zone};
+use workflow_api::document::{CRON_MAX, MissedTicks, Overlap};
+
+use super::fields::Fields;
+use super::findings::Result;
+use super::names::check_schedule;
+use crate::definition::{Schedule, Source};
+use crate::inputs::Inputs;
+use crate::wording::quoted;
+
+const DEFAULT_ZONE: &str = "UTC";
+/// No name of a time zone is longer.
+const ZONE_MAX: usize = 64;
+
+/// `inputs` is what the document declares and reads.
+pub(super) fn parse(fields: &Fields<'_>, inputs: &Inputs) -> Result<Schedule> {
+    check_schedule(fields);
+    let times = times(fields);
+    let zone = fields.string("timezone").and_then(|name| {
+        let name = name.unwrap_or(DEFAULT_ZONE);
+        let zone = is_line(name, ZONE_MAX).then(|| time_zone(name).ok()).flatten();
+        let issue = || format!("{} is unknown; expected a name such as Europe/Rome", quoted(name));
+        Ok((name, zone.ok_or_else(|| fields.invalid("timezone", issue()))?))
+    });
+    let missed = fields.choice("missed", MissedTicks::ALL, MissedTicks::name);
+    let overlap = fields.choice("overlap", Overlap::ALL, Overlap::name);
+    let input = fields.get("input").cloned().unwrap_or_default();
+    if input.to_string().contains("${") {
+        fields.warn(
+            "input",
+            "is not filled in; steps read the time as workflow.scheduled_at",
+        );
+    }
+    let checked = inputs.check(input.clone());
+    for error in &checked.errors {
+        fields.reject(&error.field, issue(error));
+    }
+    for warning in &checked.warnings {
+        fields.warn(&warning.field, issue(warning));
+    }
+    let (name, zone) = zone?;
+    Ok(Schedule {
+        times: times?.in_zone(zone),
+        timezone: name.to_owned(),
+        input,
+        missed: missed?,
+        overlap: overlap?,
+    })
+}
+
+fn times(fields: &Fields<'_>) -> Result<schedule::Schedule> {
+    let pattern = fields.required("cron", "a pattern such as \"0 6 * * 1-5\"")?;
+    if !is_line(pattern, CRON_MAX) {
+        let issue = format!("{}; expected 1 to {CRON_MAX} characters in one line", quoted(pattern));
+        return Err(fields.invalid("cron", issue));
+    }
+    let times = schedule::Schedule::new(pattern, ListedTimes::Fixed).map_err(|error| fields.invalid("cron", error))?;
+    if fields.source() != Source::Stored && times.next(Timestamp::EPOCH).is_none() {
+        let issue = format!("{} never matches; expected a date that exists", quoted(pattern));
+        return Err(fields.invalid("cron", issue));
+    }
+    for doubt in times.doubts() {
+        fields.warn("cron", doubt);
+    }
+    Ok(times)
+}
+
+/// The message of a finding, without the name of its field.
+fn issue(finding: &Finding) -> &str {
+    let rest = finding.message.strip_prefix(&finding.field);
+    rest.unwrap_or(&finding.message).trim_start_matches([':', ' '])
+}

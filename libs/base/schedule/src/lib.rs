@@ -1,0 +1,198 @@
+//! Recurring times: a cron pattern in a time zone. Reports and workflows are scheduled with it.
+//!
+//! When clocks go forward, a fixed time in the gap moves to the end of the gap; when they go back, it occurs only the first time. An
+//! interval, such as `*/15 * * * *`, follows real time instead.
+
+use clock::Timestamp;
+use croner::Cron;
+use croner::parser::{CronParser, FixedTimeRule};
+use jiff::ZonedDateTime;
+use jiff::tz::TimeZone;
+
+/// The fields of a pattern without seconds and years.
+const USUAL_FIELDS: usize = 5;
+/// The name of each field but the year, and how many values it has.
+const FIELDS: [(&str, u16); 6] = [
+    ("second", 60),
+    ("minute", 60),
+    ("hour", 24),
+    ("day", 31),
+    ("month", 12),
+    ("weekday", 7),
+];
+
+/// A text is no cron pattern. The message has the text and what is expected.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:?}: {1}; expected minute, hour, day, month and weekday, such as 0 7 * * *")]
+pub struct InvalidPattern(String, String);
+
+/// A text names no time zone. The message has the text and what is expected.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:?}: {1}; expected a name such as Europe/Rome")]
+pub struct InvalidZone(String, String);
+
+/// Finds a time zone by its name in the IANA database, such as `Europe/Rome`.
+///
+/// # Errors
+/// There is no such zone.
+pub fn time_zone(name: &str) -> Result<TimeZone, InvalidZone> {
+    TimeZone::get(name).map_err(|error| InvalidZone(name.to_owned(), error.to_string()))
+}
+
+/// What a list or range of times, such as `30 2,14 * * *`, is when clocks change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ListedTimes {
+    /// Fixed times, as in Vixie cron.
+    Fixed,
+    /// An interval.
+    Interval,
+}
+
+/// A pattern such as `0 7 * * *`, and its time zone.
+#[derive(Debug, Clone)]
+pub struct Schedule {
+    cron: Cron,
+    zone: TimeZone,
+    pattern: String,
+}
+
+impl Schedule {
+    /// Reads a pattern, whose times are in UTC until [`Self::in_zone`] sets another zone.
+    ///
+    /// # Errors
+    /// It is no pattern.
+    pub fn new(pattern: &str, listed: ListedTimes) -> Result<Self, InvalidPattern> {
+        let rule = match listed {
+            ListedTimes::Fixed => FixedTimeRule::NoWildcard,
+            ListedTimes::Interval => FixedTimeRule::SingleValue,
+        };
+        let cron = CronParser::builder().fixed_time_rule(rule).build().parse(pattern);
+        Ok(Self {
+            cron: cron.map_err(|error| InvalidPattern(pattern.to_owned(), error.to_string()))?,
+            zone: TimeZone::UTC,
+            pattern: pattern.to_owned(),
+        })
+    }
+
+    /// The same pattern on the clocks of `zone`.
+    #[must_use]
+    pub fn in_zone(self, zone: TimeZone) -> Self {
+        Self { zone, ..self }
+    }
+
+    /// The pattern as it was written.
+    #[must_use]
+    pub fn pattern(&self) -> &str {
+        &self.pattern
+    }
+
+    /// Each part of the pattern that likely means something other than intended. The texts continue a sentence about the pattern.
+    #[must_use]
+    pub fn doubts(&self) -> Vec<String> {
+        let (fields, mut doubts) = (self.pattern.split_whitespace(), Vec::new());
+        // Schedulers disagree on whether a sixth field means seconds or years.
+        let count = fields.clone().count();
+        let has_seconds = count > USUAL_FIELDS;
+        if has_seconds {
+            doubts.push(format!("has {count} fields, so the first means seconds, not minutes"));
+        }
+        for (field, (name, values)) in fields.zip(&FIELDS[usize::from(!has_seconds)..]) {
+            let mut steps = field
+                .split(',')
+                .filter_map(|part| part.split_once('/')?.1.parse::<u16>().ok());
+            if let Some(step) = steps.find(|step| step > values) {
+                doubts.push(format!(
+                    "has the step {step} in the {name} field, which has only {values} values, so only the first one matches"
+                ));
+            }
+        }
+        doubts
+    }
+
+    /// The first time after this one. None if there is none.
+    #[must_use]
+    pub fn next(&self, after: Timestamp) -> Option<Timestamp> {
+        let next = self.cron.find_next_occurrence(&self.local_second(after)?, false);
+        next.ok().as_ref().map(instant)
+    }
+
+    /// The times after this one, earliest first.
+    pub fn after(&self, after: Timestamp) -> impl Iterator<Item = Timestamp> {
+        std::iter::successors(self.next(after), |at| self.next(*at))
+    }
+
+    /// The times up to and including this one, latest first.
+    pub fn until(&self, until: Timestamp) -> impl Iterator<Item = Timestamp> {
+        let previous = |at: Timestamp, is_included: bool| {
+            let found = self.cron.find_previous_occurrence(&self.local_second(at)?, is_included);
+            found.ok().as_ref().map(instant)
+        };
+        std::iter::successors(previous(until, true), move |at| previous(*at, false))
+    }
+
+    fn local_second(&self, at: Timestamp) -> Option<ZonedDateTime> {
+        let second = jiff::Timestamp::from_second(at.as_millis().div_euclid(1_000)).ok()?;
+        Some(second.to_zoned_datetime(self.zone.clone()))
+    }
+}
+
+fn instant(local: &ZonedDateTime) -> Timestamp {
+    Timestamp::from_millis(local.timestamp().as_millisecond())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ListedTimes::{Fixed, Interval};
+    use super::*;
+
+    fn at(text: &str) -> Timestamp {
+        Timestamp::from_millis(text.parse::<jiff::Timestamp>().unwrap().as_millisecond())
+    }
+
+    #[test]
+    fn clocks_that_change_are_followed_in_both_directions() {
+        // In Rome, 02:00 to 03:00 is missing on 29 March 2026, and occurs twice on 25 October.
+        for (pattern, listed, day, expected) in [
+            ("0 7 * * *", Fixed, "03-29", &["05:00"][..]),
+            ("0 7 * * *", Fixed, "10-25", &["06:00"]),
+            ("30 2 * * *", Interval, "03-29", &["01:00"]),
+            ("30 2 * * *", Interval, "10-25", &["00:30"]),
+            ("30 2,14 * * *", Fixed, "03-29", &["01:00", "12:30"]),
+            ("30 2,14 * * *", Fixed, "10-25", &["00:30", "13:30"]),
+            ("30 2,14 * * *", Interval, "03-29", &["12:30"]),
+            ("30 2,14 * * *", Interval, "10-25", &["00:30", "01:30", "13:30"]),
+            ("*/30 2 * * *", Fixed, "03-29", &[]),
+            ("*/30 2 * * *", Fixed, "10-25", &["00:00", "00:30", "01:00", "01:30"]),
+        ] {
+            let rome = time_zone("Europe/Rome").unwrap();
+            let schedule = Schedule::new(pattern, listed).unwrap().in_zone(rome);
+            let utc = |time: &str| at(&format!("2026-{day}T{time}:00Z"));
+            let expected: Vec<_> = expected.iter().copied().map(utc).collect();
+            let (start, end) = (Timestamp::from_millis(utc("00:00").as_millis() - 1), utc("20:00"));
+            let forward: Vec<_> = schedule.after(start).take_while(|at| *at <= end).collect();
+            let mut backward: Vec<_> = schedule.until(end).take_while(|at| *at > start).collect();
+            backward.reverse();
+            assert_eq!((&forward, &backward), (&expected, &expected), "{pattern} {day}");
+        }
+    }
+
+    #[test]
+    fn mistakes_are_found() {
+        let read = |pattern| Schedule::new(pattern, Fixed);
+        assert!(read("7 o'clock").unwrap_err().to_string().contains("expected minute"));
+        assert!(time_zone("Rome").unwrap_err().to_string().contains("expected a name"));
+        assert_eq!(read("0 0 30 2 *").unwrap().next(Timestamp::EPOCH), None, "30 February");
+        for (pattern, expected) in [
+            ("*/90 * * * *", "step 90 in the minute field"),
+            ("0 5,*/36 * * *", "step 36 in the hour field"),
+            ("0 0 0 */45 * *", "step 45 in the day field"),
+            ("0 7 * * * *", "the first means seconds"),
+        ] {
+            let doubts = read(pattern).unwrap().doubts().join("\n");
+            assert!(doubts.contains(expected), "{doubts}");
+        }
+        for pattern in ["*/15 * * * *", "*/60 */24 * * *", "@daily"] {
+            assert!(read(pattern).unwrap().doubts().is_empty(), "{pattern}");
+        }
+    }
+}
