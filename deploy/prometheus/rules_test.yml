@@ -245,3 +245,23 @@ tests:
               summary: "drones inside no-fly zones: 1"
               description: "`dronedispatch alerts` names drones and zones; after a short crossing, add `--ended`."
       - { eval_time: 2m, alertname: DroneInNoFlyZone, exp_alerts: [] }
+
+  # Workflows fail at 1 % for an hour, and then at 50 %. Meanwhile the other troubles of the workflow service begin.
+  - interval: 1m
+    input_series:
+      - { series: 'workflow_completed_total{status="completed"}', values: "0+99x90" }
+      - { series: 'workflow_completed_total{status="failed"}', values: "0+1x60 159+99x29" }
+      - { series: 'workflow_triggers_total{outcome="missed"}', values: "0x80 1x10" }
+      - { series: "workflow_stuck", values: "0x70 1x20" }
+      - { series: "workflow_jobs_late_seconds", values: "0x70 400x20" }
+      - { series: "workflow_database_used_ratio", values: "0.5x70 0.95x20" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname=~"Workflows.*|JobsLate|DatabaseNearlyFull"})', eval_time: 60m, exp_samples: [] }
+      - expr: 'count by (alertname) (ALERTS{alertname=~"Workflows.*|JobsLate|DatabaseNearlyFull", alertstate="firing"})'
+        eval_time: 85m
+        exp_samples:
+          - { labels: '{alertname="WorkflowsFail"}', value: 1 }
+          - { labels: '{alertname="WorkflowsDoNotStart"}', value: 1 }
+          - { labels: '{alertname="WorkflowsStandStill"}', value: 1 }
+          - { labels: '{alertname="JobsLate"}', value: 1 }
+          - { labels: '{alertname="DatabaseNearlyFull"}', value: 1 }

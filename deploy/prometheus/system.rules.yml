@@ -155,11 +155,19 @@ groups:
           summary: 'workflows stand still'
           description: '`GET /api/v1/workflows?status=stuck` names them: a person has to decide, or a service does not answer.'
       - alert: WorkflowsFail
-        expr: 'increase(workflow_completed_total{status="failed"}[1h]) > 0.05 * sum without (status) (increase(workflow_completed_total[1h])) and increase(workflow_completed_total{status="failed"}[1h]) > 5'
+        expr: |-
+          sum(increase(workflow_completed_total{status="failed"}[1h])) > 5
+          and sum(increase(workflow_completed_total{status="failed"}[1h])) > 0.05 * sum(increase(workflow_completed_total[1h]))
         labels: { severity: ticket }
         annotations:
           summary: 'more than 5 % of the workflows fail'
           description: '`GET /api/v1/workflows?status=failed` names them, and each says why.'
+      - alert: WorkflowsDoNotStart
+        expr: 'sum(increase(workflow_triggers_total{outcome=~"error|missed"}[15m])) > 0'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'triggers fail, or schedules miss ticks'
+          description: '`GET /api/v1/workflow-definitions` has the reason in `warnings`.'
       - alert: JobsLate
         expr: 'distributor_jobs_late_seconds > 300 or workflow_jobs_late_seconds > 300'
         for: 5m
