@@ -11,7 +11,7 @@ use workflow_document::inputs::Prepared;
 use super::chains::{self, Link};
 use super::context::{Engine, item_document_key};
 use super::definitions;
-use super::start::new_state;
+use super::unstarted::new_state;
 use crate::model::children::messages::{
     Action, ChildCommand, ChildEvent, Order, ParentLink, Report, Standing, StartedChild,
 };

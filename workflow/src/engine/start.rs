@@ -8,7 +8,6 @@ use clock::Timestamp;
 use db::Transaction;
 use error::{Error, Result};
 use expr::Values;
-use uuid::Uuid;
 use workflow_api::triggers::TriggerOutcome;
 use workflow_api::workflows::Started;
 use workflow_api::{WorkflowId, WorkflowStatus};
@@ -18,6 +17,7 @@ use super::context::Engine;
 use super::definitions;
 use super::transition::LockedWorkflow;
 use super::trigger_log::NewEntry;
+use super::unstarted::new_state;
 use crate::model::event::Event;
 use crate::model::keys::Keys;
 use crate::model::start_request::{StartPlan, StartRequest, Target};
@@ -27,7 +27,6 @@ use crate::store::definitions::VersionRow;
 use crate::store::privacy::Person;
 use crate::store::queue::StartTask;
 use crate::store::workflows::{self, WorkflowRow};
-use workflow_document::definition::Definition;
 
 /// Starts the workflow of a request. The flag is false if it was started earlier under the same key.
 ///
@@ -230,14 +229,6 @@ fn insert_triggered(
         store::privacy::tag_event(tx, &Person { owner, data_subject }, field("event"), field("id"))?;
     }
     Ok(row)
-}
-
-/// The state of a workflow before it starts, with a new id.
-pub(super) fn new_state(plan: &StartPlan, definition: &Definition) -> State {
-    let mut state = State::new(Uuid::now_v7().to_string().into(), definition, plan.input.clone());
-    state.follows = plan.follows;
-    state.keys = plan.keys.clone();
-    state
 }
 
 fn link<'a>(owner: &'a TenantId, plan: &'a StartPlan, state: &'a State) -> Link<'a> {
