@@ -31,11 +31,15 @@ CREATE INDEX trigger_log_workflow ON trigger_log (workflow_id);
 CREATE INDEX trigger_log_event ON trigger_log (owner, event, event_id) WHERE event IS NOT NULL;
 CREATE INDEX trigger_log_age ON trigger_log (at) WHERE event IS NOT NULL;
 
--- The starts and steps of one transition, until they are put into a batch for the distributor.
+-- Starts and steps until the distributor has them. A row has `size` events of one transition, the first of which has `sequence`.
+-- `batch` is the job that sends them; it holds no copy, so they go with their workflow.
 CREATE TABLE progress_outbox (
     workflow_id TEXT NOT NULL,
-    number BIGINT NOT NULL,
+    sequence BIGINT NOT NULL,
     owner TEXT NOT NULL,
+    size BIGINT NOT NULL,
     events TEXT NOT NULL,
-    PRIMARY KEY (workflow_id, number)
+    batch TEXT,
+    PRIMARY KEY (workflow_id, sequence)
 );
+CREATE INDEX progress_outbox_batch ON progress_outbox (batch, workflow_id, sequence);

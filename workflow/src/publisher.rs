@@ -35,7 +35,7 @@ impl Publisher {
     /// True if there may be more.
     async fn pack(&self) -> Result<bool> {
         let Store { db, wake } = &self.store;
-        if db.read(store::progress::is_empty).await? {
+        if !db.read(store::progress::has_unpacked).await? {
             return Ok(false);
         }
         let (engine, now) = (Arc::clone(&self.engine), self.clock.timestamp());

@@ -5,6 +5,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api_common::TenantId;
+use api_common::chain::Chain;
 use clock::{Clock, Timestamp};
 use db::{DbError, Transaction};
 use expr::Json;
@@ -13,6 +15,7 @@ use jobs::queue::{self, settle, settle_with_lane};
 use jobs::{Job, LaneHealth, Next, Outcome, SettleError, Settled, TaskHandler};
 use outbound::Reply;
 use workflow_api::WorkflowId;
+use workflow_api::progress::ProgressBatch;
 
 use crate::callbacks::CallbackTokens;
 use crate::client::responses::{self, classify};
@@ -95,7 +98,8 @@ impl TaskHandler for Worker {
                 let timing = Some((started_at, begun.elapsed()));
                 Some(Attempt { timing, ..attempt })
             }
-            Task::Notify(notify) => Some(self.notify(job, notify).await.into()),
+            Task::Notify(notify) => Some(self.notify(job, "distribution/submit", notify).await.into()),
+            Task::Publish(owner) => Some(self.publish(job, owner).await.into()),
             Task::Timer(_)
             | Task::Deadline(_)
             | Task::Arrival(_)
@@ -118,10 +122,13 @@ impl TaskHandler for Worker {
         let attempt = output.and_then(Option::as_ref).unwrap_or(&expired);
         let (workflow, event) = match task {
             Task::Call(call) => return self.record_call(tx, job, call, attempt, now),
-            Task::Notify(_) => {
+            Task::Notify(_) | Task::Publish(_) => {
                 let outcome = self.seal_error(notify_outcome(job, &attempt.result))?;
-                let health = lane_health(&attempt.result);
-                return Ok((settle_with_lane(tx, job, &outcome, health, now)?, Next::default()));
+                let settled = settle_with_lane(tx, job, &outcome, lane_health(&attempt.result), now)?;
+                if settled == Settled::Done && matches!(task, Task::Publish(_)) {
+                    store::progress::delete_batch(tx, &job.id)?;
+                }
+                return Ok((settled, Next::default()));
             }
             Task::Tick(task) => {
                 return Ok((
@@ -166,8 +173,9 @@ impl TaskHandler for Worker {
             reason: reason.to_owned(),
         };
         let (workflow, events) = match task {
-            Task::Notify(_) => {
+            Task::Notify(_) | Task::Publish(_) => {
                 let settled = settle(tx, job, &dead, now)?;
+                store::progress::delete_batch(tx, &job.id)?;
                 // Nothing replays a notification, and it may hold personal data.
                 queue::delete(tx, &job.id)?;
                 tracing::error!(job = job.id, reason, "a notification was abandoned");
@@ -254,8 +262,31 @@ impl Worker {
             .map_err(AttemptResult::unavailable)
     }
 
+    /// Sends the starts and steps of a batch, without those whose workflow has been deleted.
+    async fn publish(&self, job: &Job, owner: &TenantId) -> AttemptResult {
+        let (engine, batch) = (Arc::clone(&self.engine), job.id.clone());
+        let events = self
+            .client
+            .db()
+            .read(move |tx| store::progress::events(tx, &engine.vault, &batch));
+        let message = match events.await {
+            Ok(events) if events.is_empty() => return AttemptResult::Done(Json::Null),
+            Ok(events) => Json::from_serialize(&ProgressBatch { events }).map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
+        let task = message.map(|message| NotifyTask {
+            owner: owner.clone(),
+            message,
+            chain: Chain::default(),
+        });
+        match task {
+            Ok(task) => self.notify(job, "distribution/workflow-progress", &task).await,
+            Err(error) => AttemptResult::Failed(error),
+        }
+    }
+
     /// Submits a notification to the distributor, if there is one.
-    async fn notify(&self, job: &Job, task: &NotifyTask) -> AttemptResult {
+    async fn notify(&self, job: &Job, path: &str, task: &NotifyTask) -> AttemptResult {
         if let Ok(None) = self.client.find(&task.owner, DISTRIBUTOR).await {
             return AttemptResult::Done(Json::Null);
         }
@@ -263,7 +294,7 @@ impl Worker {
             owner: &task.owner,
             service: DISTRIBUTOR,
             method: Method::POST,
-            path: task.path(),
+            path,
             parameters: Some(&task.message),
             timeout: DISTRIBUTOR_TIMEOUT,
             key: &job.id,

@@ -67,6 +67,10 @@ impl ServiceClient {
         Ok(found)
     }
 
+    pub(crate) fn db(&self) -> &Database {
+        &self.db
+    }
+
     /// Clears the cache. Call it after a service has changed.
     pub(crate) fn clear_cache(&self) {
         self.cache().clear();

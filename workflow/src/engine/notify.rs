@@ -92,7 +92,6 @@ pub(super) fn notify(
             owner: owner.clone(),
             message: submission(&name, data.clone(), state.keys.data_subject.as_deref()),
             chain: state.chain.clone(),
-            is_progress: false,
         };
         Task::Notify(db::Json(task)).enqueue(tx, vault, &id, now)?;
         if step.is_none() {

@@ -3,25 +3,23 @@
 //! A transition writes its events into an outbox, in its own transaction, so none is lost. [`pack`] turns the outbox into one job per
 //! tenant and batch. Only the distributor knows who subscribes, so a new subscriber needs no time to become known.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use api_common::TenantId;
-use api_common::chain::Chain;
 use clock::Timestamp;
 use db::Transaction;
 use db_service::vault::Vault;
-use error::{Error, Result};
-use expr::Json;
+use error::Result;
 use uuid::Uuid;
 use workflow_api::StepStatus;
-use workflow_api::progress::{BATCH_MAX, ProgressBatch, ProgressData, ProgressEvent, ProgressType};
+use workflow_api::progress::{BATCH_MAX, ProgressData, ProgressEvent, ProgressType};
 use workflow_document::definition::Definition;
 
 use super::context::Engine;
 use super::notify::Snapshot;
 use crate::model::progress::of_step;
-use crate::store::progress::{self, NewProgress, TAKEN_MAX};
-use crate::store::queue::{NotifyTask, Task};
+use crate::store::progress::{self, PACKED_MAX};
+use crate::store::queue::Task;
 use crate::store::workflows::WorkflowRow;
 
 /// Longest `reason`, in characters. A full batch has to fit into a request to the distributor.
@@ -70,41 +68,26 @@ pub(super) fn record(
         .into_iter()
         .chain(of_steps)
         .zip(workflow.log_length * EVENTS_PER_TRANSITION..);
-    let new = NewProgress {
-        workflow_id: &state.id,
-        number: workflow.log_length,
-        owner: &workflow.owner,
-        events: numbered.map(event).collect(),
-    };
-    if !new.events.is_empty() {
-        progress::insert(tx, &engine.vault, &engine.configured, &new)?;
+    let events: Vec<ProgressEvent> = numbered.map(event).collect();
+    for events in events.chunks(BATCH_MAX) {
+        progress::insert(tx, &engine.vault, &engine.configured, &workflow.owner, events)?;
     }
     Ok(())
 }
 
-/// Moves events from the outbox into jobs. True if there may be more.
+/// Puts the new rows of the outbox into batches, and stores a job for each. True if there may be more.
 pub(crate) fn pack(tx: &mut dyn Transaction, vault: &Vault, now: Timestamp) -> Result<bool> {
-    let rows = progress::take(tx)?;
-    let has_more = rows.len() == TAKEN_MAX;
-    let mut by_owner: BTreeMap<TenantId, Vec<ProgressEvent>> = BTreeMap::new();
-    for row in rows {
-        by_owner
-            .entry(row.owner)
-            .or_default()
-            .extend(vault.open_json(row.events)?);
-    }
-    for (owner, mut events) in by_owner {
-        events.sort_by_key(|event| (event.at, event.data.sequence));
-        for events in events.chunks(BATCH_MAX) {
-            let events = events.to_vec();
-            let task = NotifyTask {
-                owner: owner.clone(),
-                message: Json::from_serialize(&ProgressBatch { events }).map_err(Error::internal)?,
-                chain: Chain::default(),
-                is_progress: true,
-            };
-            Task::Notify(db::Json(task)).enqueue(tx, vault, &format!("progress.{}", Uuid::now_v7()), now)?;
+    let rows = progress::lock_unpacked(tx)?;
+    // The latest batch of each owner, and the events that still fit into it.
+    let mut open: HashMap<&TenantId, (String, usize)> = HashMap::new();
+    for row in &rows {
+        let (batch, room) = open.entry(&row.owner).or_default();
+        if row.size > *room {
+            (*batch, *room) = (format!("progress.{}", Uuid::now_v7()), BATCH_MAX);
+            Task::Publish(row.owner.clone()).enqueue(tx, vault, batch, now)?;
         }
+        *room = room.saturating_sub(row.size);
+        progress::set_batch(tx, row, batch)?;
     }
-    Ok(has_more)
+    Ok(rows.len() == PACKED_MAX)
 }

@@ -37,6 +37,8 @@ pub(crate) enum Task {
     Start(Json<StartTask>),
     /// Handles the next tick of a definition's schedule.
     Tick(Json<TickTask>),
+    /// Sends this owner's batch of starts and steps to the distributor. The job's id names the batch.
+    Publish(TenantId),
     /// Submits a notification to the distributor.
     #[serde(rename = "tell")]
     Notify(Json<NotifyTask>),
@@ -110,20 +112,6 @@ pub(crate) struct NotifyTask {
     pub(crate) message: expr::Json,
     #[serde(default)]
     pub(crate) chain: Chain,
-    /// Whether `message` is a batch of starts and steps, and not a submission.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_progress: bool,
-}
-
-impl NotifyTask {
-    /// The distributor's route for it.
-    pub(crate) fn path(&self) -> &'static str {
-        if self.is_progress {
-            "distribution/workflow-progress"
-        } else {
-            "distribution/submit"
-        }
-    }
 }
 
 /// The lane of an owner's calls to a service. The prefix keeps it distinct from other lanes.
@@ -146,7 +134,12 @@ impl Task {
                 vault.seal_payload(body)?.into_column()
             }
             // These hold only ids and names.
-            Self::Timer(_) | Self::Deadline(_) | Self::Arrival(_) | Self::Order(_) | Self::Tick(_) => body,
+            Self::Timer(_)
+            | Self::Deadline(_)
+            | Self::Arrival(_)
+            | Self::Order(_)
+            | Self::Tick(_)
+            | Self::Publish(_) => body,
         };
         let job = |lane, priority, expires_at: Timestamp| NewJob {
             id,
@@ -168,10 +161,13 @@ impl Task {
             Self::Order(_) | Self::Report(_) => queue::enqueue_again(tx, &job("children", Priority::Normal, NEVER)),
             Self::Tick(_) => queue::enqueue_again(tx, &job("schedule", Priority::High, NEVER)),
             Self::Start(_) => queue::enqueue_new(tx, &job("start", Priority::Normal, NEVER)).map(drop),
+            // It has its own lane, so that a backlog of it delays no notification.
+            Self::Publish(owner) => queue::enqueue(
+                tx,
+                &job(&format!("progress/{owner}"), Priority::Low, due_at + NOTIFY_TIMEOUT),
+            ),
             Self::Notify(notify) => {
-                // Progress has its own lane, so that a backlog of it delays no other notification.
-                let prefix = if notify.is_progress { "progress" } else { "tell" };
-                let lane = format!("{prefix}/{}", notify.owner);
+                let lane = format!("tell/{}", notify.owner);
                 queue::enqueue(tx, &job(&lane, Priority::Low, due_at + NOTIFY_TIMEOUT))
             }
         }

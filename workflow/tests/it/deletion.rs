@@ -34,6 +34,11 @@ async fn a_deleted_workflow_leaves_no_row_and_frees_its_key() {
     let delete = async |path: &str| workflows.call(Method::DELETE, path, Value::Null).await.0;
     assert_eq!(delete(&path).await, 409);
     workflows.post(&format!("{path}/cancel")).await;
+    eventually("a batch waits for the distributor", async || {
+        let packed = workflows.execute("SELECT batch FROM progress_outbox WHERE batch IS NOT NULL LIMIT 1");
+        (!packed.is_empty()).then_some(())
+    })
+    .await;
     // More items than one transaction deletes.
     workflows.execute(
         "WITH RECURSIVE numbers (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n < 600)
@@ -48,7 +53,9 @@ async fn a_deleted_workflow_leaves_no_row_and_frees_its_key() {
         "workflows",
         "workflow_log",
         "workflow_documents",
-        "jobs",
+        "progress_outbox",
+        // A batch of starts and steps holds nothing but its owner.
+        "jobs WHERE body <> 'default'",
         "events",
         "deleted_roots",
     ] {
