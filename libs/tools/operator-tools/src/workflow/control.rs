@@ -20,6 +20,7 @@ const EXPORT_PAGES_MAX: usize = 10_000;
 #[derive(Debug, Subcommand)]
 pub(super) enum Action {
     /// Decide what a step asks
+    #[command(override_usage = "dronedispatch workflow decide <ID> <STEP> <DECISION>")]
     Decide {
         #[command(flatten)]
         target: Target,

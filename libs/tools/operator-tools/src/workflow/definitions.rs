@@ -52,7 +52,10 @@ pub(super) enum Action {
         dry_run: bool,
     },
     /// List, show, activate, deprecate, archive or delete stored definitions
-    #[command(alias = "definition")]
+    #[command(
+        alias = "definition",
+        override_usage = "dronedispatch workflow definitions [COMMAND]"
+    )]
     Definitions {
         #[command(subcommand)]
         action: Option<Stored>,
@@ -70,7 +73,7 @@ pub(super) enum Stored {
     /// List all versions
     List,
     /// Print a document, as JSON that `store` accepts
-    #[command(disable_version_flag = true)]
+    #[command(disable_version_flag = true, override_usage = usage("show", "[VERSION]"))]
     Show {
         /// The definition
         #[arg(value_parser = name)]
@@ -79,12 +82,16 @@ pub(super) enum Stored {
         version: Option<String>,
     },
     /// Make a version active; the newest active one starts by default
+    #[command(override_usage = usage("activate", "<VERSION>"))]
     Activate(Version),
     /// Mark a version as deprecated; it then starts only if its version is named
+    #[command(override_usage = usage("deprecate", "<VERSION>"))]
     Deprecate(Version),
     /// Mark a version as archived, with the same effect
+    #[command(override_usage = usage("archive", "<VERSION>"))]
     Archive(Version),
     /// Delete a version
+    #[command(override_usage = usage("delete", "<VERSION>"))]
     Delete(Version),
 }
 
@@ -98,6 +105,11 @@ pub(super) struct Version {
     /// Its version
     #[arg(value_parser = name)]
     version: String,
+}
+
+/// A usage in two lines, because clap does not wrap its own for a narrow terminal.
+fn usage(command: &str, version: &str) -> String {
+    format!("dronedispatch workflow definitions {command}\n         <NAME> {version}")
 }
 
 fn path_of(name: &str) -> String {
