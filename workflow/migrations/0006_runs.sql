@@ -52,7 +52,5 @@ CREATE INDEX workflows_durations ON workflows (owner, definition_id, status, end
     WHERE ended_at IS NOT NULL AND item IS NULL;
 CREATE INDEX workflows_ended ON workflows (ended_at, owner, status) WHERE ended_at IS NOT NULL AND parent_id IS NULL;
 
--- What earlier releases left behind: abandoned notifications, and the documents of deleted workflows.
+-- What earlier releases left behind: abandoned notifications.
 DELETE FROM jobs WHERE kind = 'tell' AND state = 'dead';
-DELETE FROM workflow_documents WHERE NOT EXISTS (SELECT 1 FROM workflows WHERE document_hash = hash)
-    AND NOT EXISTS (SELECT 1 FROM workflow_definitions WHERE document_hash = hash);

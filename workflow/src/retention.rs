@@ -16,6 +16,8 @@ use crate::store::{retention, statistics};
 const EVENT_LIFETIME: Duration = Duration::from_hours(7 * 24);
 /// How long the event of a workflow's end is kept even if the database is full.
 const END_EVENT_LIFETIME_MIN: Duration = Duration::from_mins(10);
+/// An unused document is kept for this long, because a queued start may need it.
+const DOCUMENT_LIFETIME: Duration = Duration::from_hours(24);
 /// The counts of a chain are deleted when it has started nothing for this long. Its length stays bounded.
 const CHAIN_IDLE: Duration = Duration::from_hours(30 * 24);
 
@@ -51,6 +53,9 @@ impl Retention for WorkflowRetention {
         retention::delete_events(tx, now - EVENT_LIFETIME, ends_before)?;
         crate::store::trigger_log::delete_events(tx, now - EVENT_LIFETIME)?;
         retention::delete_chains(tx, now - CHAIN_IDLE)?;
+        if deleted > 0 {
+            retention::delete_documents(tx, now - DOCUMENT_LIFETIME)?;
+        }
         // The next batch deletes their items and child workflows.
         Ok(deleted > 0)
     }

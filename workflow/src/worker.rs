@@ -143,8 +143,11 @@ impl TaskHandler for Worker {
             }
             Task::Arrival(arrival) => {
                 let event = store::events::find(tx, &self.engine.vault, &arrival.owner, &arrival.name, &arrival.event)?;
-                let data = event.map(|event| event.data).unwrap_or_default();
-                (&arrival.workflow, Event::Arrived(arrival.job, data))
+                let erased = Event::ArrivalErased(arrival.job);
+                (
+                    &arrival.workflow,
+                    event.map_or(erased, |event| Event::Arrived(arrival.job, event.data)),
+                )
             }
             Task::Timer(timer) | Task::Deadline(timer) => {
                 (&timer.workflow, timer.job.map_or(Event::TimedOut, Event::TimerFired))

@@ -203,7 +203,13 @@ pub(crate) fn fail_triggered(
         return Ok(());
     }
     let definition = engine.definition(tx, &task.plan.document_hash)?;
-    let mut state = new_state(&task.plan, &definition);
+    // A retry needs the defaults. It rejects an input that does not match.
+    let prepared = definition.prepare_input(task.plan.input.clone());
+    let plan = StartPlan {
+        input: prepared.map_or_else(|_| task.plan.input.clone(), |prepared| prepared.input),
+        ..task.plan.clone()
+    };
+    let mut state = new_state(&plan, &definition);
     state.override_keys(&definition);
     (state.status, state.reason) = (WorkflowStatus::Failed, Some(format!("it was not run: {reason}")));
     (state.started_at, state.ended_at) = (now, Some(now));

@@ -70,6 +70,12 @@ impl Machine<'_> {
                     self.complete_if_expected(job.step, data);
                 }
             }
+            Event::ArrivalErased(job) => {
+                if self.is_current(job) {
+                    self.commands.push(Command::DeleteJob(job));
+                    self.fail(job.step, "its event was erased before the step could read it");
+                }
+            }
             Event::Decided { step, option, by, data } => self.decided(step, &option, &by, data)?,
             Event::TimedOut => {
                 // Calls that have lost a `join: any` end by themselves, and must not undo the winner.

@@ -48,6 +48,8 @@ pub(crate) enum Event {
     TimerFired(JobKey),
     /// The external event that a step waits for has arrived.
     Arrived(JobKey, Json),
+    /// That event was deleted or erased before the step could read it.
+    ArrivalErased(JobKey),
     /// A person has decided.
     Decided {
         step: usize,

@@ -55,7 +55,9 @@ impl Line {
             Event::AttemptsExhausted(job, error) => Self::new(LogEvent::AttemptsUsedUp, Some(job.step), Some(error)),
             Event::Withdrawn(job) => Self::new(LogEvent::Withdrawn, Some(job.step), None),
             Event::TimerFired(job) => Self::new(LogEvent::TimeCame, Some(job.step), None),
-            Event::Arrived(job, _) => Self::new(LogEvent::EventArrived, Some(job.step), None),
+            Event::Arrived(job, _) | Event::ArrivalErased(job) => {
+                Self::new(LogEvent::EventArrived, Some(job.step), None)
+            }
             Event::Decided { step, option, by, .. } => {
                 Self::new(LogEvent::Decided, Some(*step), Some(&format!("{by}: {option}")))
             }

@@ -41,6 +41,10 @@ impl Machine<'_> {
         {
             return Err(Error::conflict("this step has not failed"));
         }
+        // Only a triggered workflow is stored with an input that its document rejects.
+        if let Err(error) = self.definition.prepare_input(self.state.input().clone()) {
+            return Err(Error::conflict(format!("it cannot run: {}", error.message())));
+        }
         self.restart();
         Ok(())
     }

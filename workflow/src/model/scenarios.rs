@@ -324,6 +324,14 @@ fn events_count_from_the_beginning_or_from_the_retry_of_an_undone_step() {
 }
 
 #[test]
+fn an_event_that_was_erased_on_its_way_fails_its_step() {
+    let mut run = Run::new(json!([event("paid", &[]), call("ship", &["paid"])]));
+    run.apply(Event::ArrivalErased(run.job("paid", Purpose::Timer)));
+    assert_eq!(run.state.status, WorkflowStatus::Failed);
+    assert!(run.state.reason.unwrap().contains("erased"));
+}
+
+#[test]
 fn expect_holds_for_events_and_decisions() {
     for (amount, status) in [(100, WorkflowStatus::Completed), (1, WorkflowStatus::Failed)] {
         let mut run = Run::new(json!([with(event("paid", &[]), "expect", "result.amount == 100")]));

@@ -121,6 +121,10 @@ fn delete(tx: &mut dyn Transaction, workflows: &[Candidate], cause: Cause) -> Re
             tx.send(statement, params![id])?;
         }
     }
+    if cause == Cause::Age {
+        // A queued start may still need a document, so retention gives it time.
+        return Ok(());
+    }
     let documents: BTreeSet<&str> = workflows.iter().map(|workflow| &*workflow.document_hash).collect();
     documents.into_iter().try_for_each(|hash| delete_document(tx, hash))
 }

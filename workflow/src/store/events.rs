@@ -111,7 +111,7 @@ pub(crate) fn find(
     found.map(|event| event.open(vault)).transpose()
 }
 
-/// The oldest event since a time that matches a wait, and that its workflow has not consumed.
+/// The oldest event since a time that matches a wait, and that neither its workflow nor an item's parent has consumed.
 pub(crate) fn oldest_match(
     tx: &mut dyn Transaction,
     vault: &Vault,
@@ -119,7 +119,8 @@ pub(crate) fn oldest_match(
     since: Timestamp,
 ) -> Result<Option<EventRow>, DbError> {
     const REST: &str = "AND owner = $1 AND name = $2 AND created_at >= $4
-         AND NOT EXISTS (SELECT 1 FROM events_taken WHERE workflow_id = $5 AND name = $2 AND event_id = events.id)
+         AND NOT EXISTS (SELECT 1 FROM events_taken WHERE name = $2 AND event_id = events.id
+             AND workflow_id IN ($5, (SELECT parent_id FROM workflows WHERE id = $5 AND item IS NOT NULL)))
          ORDER BY created_at, id LIMIT 1";
     // An `OR` of the two would not use the index of keys.
     let sql = if wait.key.is_empty() {

@@ -74,6 +74,16 @@ pub(crate) fn delete_events(
     )
 }
 
+/// Deletes the documents that nothing refers to.
+pub(crate) fn delete_documents(tx: &mut dyn Transaction, unused_since: Timestamp) -> Result<(), DbError> {
+    tx.send(
+        "DELETE FROM workflow_documents WHERE used_at < $1
+             AND NOT EXISTS (SELECT 1 FROM workflows WHERE document_hash = hash)
+             AND NOT EXISTS (SELECT 1 FROM workflow_definitions WHERE document_hash = hash)",
+        params![unused_since],
+    )
+}
+
 pub(crate) fn delete_chains(tx: &mut dyn Transaction, unused_since: Timestamp) -> Result<(), DbError> {
     tx.send("DELETE FROM chains WHERE used_at < $1", params![unused_since])
 }

@@ -155,7 +155,7 @@ async fn items_and_child_workflows_are_approved_exported_and_erased_with_their_r
     let send_bill = json!({ "id": "send", "service": "shop", "action": "bill", "parameters": "${input}" });
     workflows.define(json!({ "id": "bill", "steps": [send_bill] })).await;
     let ask = json!({ "id": "ask", "type": "human_task", "question": "Fly ${item} kg?" });
-    let document = json!({ "id": "order", "business_key": "A-1", "data_subject": "c-7", "input": { "to": MARKER, "kg": [9] },
+    let document = json!({ "id": "order", "business_key": "A-1", "data_subject": "person-seven", "input": { "to": MARKER, "kg": [9] },
         "steps": [
             { "id": "parcels", "for_each": "${input.kg}", "steps": [ask] },
             { "id": "bill", "type": "workflow", "workflow": "bill", "input": { "to": "${input.to}" }, "depends_on": ["parcels"] },
@@ -183,10 +183,10 @@ async fn items_and_child_workflows_are_approved_exported_and_erased_with_their_r
         assert_eq!(workflows.list(&query).await.count, 2, "{query}");
     }
 
-    let person = json!({ "data_subject": "c-7" });
+    let person = json!({ "data_subject": "person-seven" });
     let export = send(&workflows, "/workflows/export", person.clone()).await;
     assert_eq!(export["workflows"].as_array().unwrap().len(), 3);
     assert!(export["attempts"].to_string().contains(MARKER), "{export}");
     assert_eq!(send(&workflows, "/workflows/erase", person).await["erased"], 1);
-    assert!(!workflows.stores(MARKER) && !workflows.stores("c-7"));
+    assert!(!workflows.stores(MARKER) && !workflows.stores("person-seven"));
 }

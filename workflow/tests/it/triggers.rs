@@ -292,3 +292,49 @@ async fn starts_and_steps_reach_the_distributor_after_an_outage_and_a_crash() {
         "started workflow, started pay, completed pay, skipped ask, started ship, failed ship, compensated pay"
     );
 }
+
+async fn scan(workflows: &Workflows, data: Value) {
+    let event = json!({ "event": "scanned", "data": data });
+    assert_eq!(workflows.call(Method::POST, "/events", event).await.0, 202);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_retry_of_a_trigger_that_failed_respects_the_declared_inputs() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    let inputs = json!({ "data": "object", "limit": { "type": "number", "default": 5 } });
+    let trigger = json!({ "event": "scanned", "condition": "input.data.kg - 'x' > 0" });
+    let steps = json!([{ "id": "fly", "service": "shop", "action": "fly", "parameters": ["${input.limit}"] }]);
+    let document = json!({ "id": "scan", "inputs": inputs, "trigger": trigger, "steps": steps });
+    workflows.define(document).await;
+    for (count, data, expected) in [(1, json!(7), 409), (2, json!({ "kg": 1 }), 200)] {
+        scan(&workflows, data).await;
+        let newest = eventually("the failed start is stored", async || {
+            let mut items = workflows.list("").await.items;
+            (items.len() == count).then(|| items.remove(0).workflow_id)
+        })
+        .await;
+        let (status, answer) = workflows.post(&format!("/workflows/{newest}/retry")).await;
+        assert_eq!(status, expected, "{answer}");
+        workflows
+            .wait(&newest, if status == 200 { Completed } else { Failed })
+            .await;
+    }
+    assert_eq!(shop.requests("fly")[0].body, json!([5]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_item_does_not_get_the_event_that_triggered_its_parent() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    let trigger = json!({ "event": "scanned", "condition": "input.data == 1" });
+    let steps = json!([{ "id": "next", "for_each": ["a"], "type": "event_wait", "event": "scanned" }]);
+    workflows
+        .define(json!({ "id": "scan", "trigger": trigger, "steps": steps }))
+        .await;
+    scan(&workflows, json!(1)).await;
+    let started = entry(&workflows, "scan", TriggerOutcome::Started).await;
+    scan(&workflows, json!(2)).await;
+    let status = workflows.wait(&started.workflow_id.unwrap(), Completed).await;
+    assert_eq!(status.steps["next"].result.to_value(), json!([2]));
+}

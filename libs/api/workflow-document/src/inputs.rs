@@ -90,7 +90,9 @@ impl Inputs {
         } else {
             checked.undeclared(&self.read, &input);
         }
-        if let Err(error) = check_size("input", &input, INPUT_MAX) {
+        // The limit of an event's data leaves no room for its name and key.
+        let max_bytes = if self.has_trigger { 2 * INPUT_MAX } else { INPUT_MAX };
+        if let Err(error) = check_size("input", &input, max_bytes) {
             checked.reject("input", error.issue());
         }
         Checked { input, ..checked }
