@@ -19,7 +19,7 @@ use workflow_document::definition::Definition;
 
 use crate::callbacks::CallbackTokens;
 use crate::client::ServiceClient;
-use crate::engine::{Engine, definitions, start};
+use crate::engine::{Engine, start, versions};
 use crate::model::attempt::AttemptResult;
 use crate::model::event::Purpose;
 use crate::model::start_request::StartRequest;
@@ -183,7 +183,7 @@ fn start(engine: &Engine, tx: &mut dyn Transaction, story: Story) -> Result<bool
         }
         Story::Child => {
             let child = json!({ "id": "child", "steps": [step("a", &[]), step("b", &["a"])] }).into();
-            definitions::add(
+            versions::add(
                 engine,
                 tx,
                 &"o".into(),

@@ -11,6 +11,7 @@ use outbound::{Outbound, Rules};
 use service::program::Program;
 use service::{Running, Shutdown};
 use tokio::net::TcpListener;
+use workflow_document::size::{DOCUMENT_MAX, INPUT_MAX};
 
 use crate::api::{self, App};
 use crate::callbacks::CallbackTokens;
@@ -24,7 +25,6 @@ use crate::retention::WorkflowRetention;
 use crate::sealed_jobs::SealedJobs;
 use crate::store::MIGRATIONS;
 use crate::worker::Worker;
-use workflow_document::size::{DOCUMENT_MAX, INPUT_MAX};
 
 /// Largest body: a document with its input, and room for the rest.
 const BODY_MAX_BYTES: usize = DOCUMENT_MAX + INPUT_MAX + 64 * 1024;

@@ -12,7 +12,7 @@ use serde_json::json;
 use workflow_document::definition::Definition;
 
 use crate::engine::schedules::{self, LockedSchedule};
-use crate::engine::{Engine, definitions};
+use crate::engine::{Engine, versions};
 use crate::store::queue::{Task, TickTask};
 use crate::store::{self, MIGRATIONS, testing};
 
@@ -107,7 +107,7 @@ fn store_version(engine: &Engine, tx: &mut dyn Transaction, now: Timestamp) -> R
     let document =
         json!({ "id": "patrol", "version": now.as_millis(), "schedule": { "cron": "* * * * *" }, "steps": [step] });
     let document = document.into();
-    definitions::add(engine, tx, &"o".into(), &Definition::new(&document)?, &document, now)?;
+    versions::add(engine, tx, &"o".into(), &Definition::new(&document)?, &document, now)?;
     Ok(())
 }
 

@@ -4,11 +4,11 @@ use error::Error;
 use service::http::{Json, Path, Warnings};
 use workflow_api::WorkflowId;
 use workflow_api::events::{Callback, CallbackReceipt, CallbackStatus, ReceiptStatus};
+use workflow_document::size::{INPUT_MAX, check_size};
 
 use super::app::{AppState, JsonResult, no_workflow};
 use crate::engine::transition::LockedWorkflow;
 use crate::model::event::{CallResult, Event, JobKey, Purpose};
-use workflow_document::size::{INPUT_MAX, check_size};
 
 /// Receives a callback. The secret token in the URL authenticates the service.
 pub(super) async fn receive(

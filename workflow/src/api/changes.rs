@@ -11,14 +11,14 @@ use service::http::{ApiError, Json, Path, Warnings, body_text, packed};
 use workflow_api::document::Role;
 use workflow_api::workflows::{Cancellation, Changed, Decision, REASON_MAX};
 use workflow_api::{StepId, WorkflowId, WorkflowStatus};
+use workflow_document::definition::{Definition, Kind};
+use workflow_document::size::{INPUT_MAX, check_size};
 
 use super::app::{App, AppState, JsonResult, actor, no_workflow, reject_ignored_limits};
 use crate::engine::chains;
 use crate::engine::transition::LockedWorkflow;
 use crate::model::event::Event;
 use crate::store;
-use workflow_document::definition::{Definition, Kind};
-use workflow_document::size::{INPUT_MAX, check_size};
 
 pub(super) async fn cancel(
     app: AppState,

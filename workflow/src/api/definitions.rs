@@ -7,14 +7,14 @@ use workflow_api::checks::DryRunQuery;
 use workflow_api::definitions::{AddedDefinition, ChangedDefinition, DefinitionList, StatusChange, VersionList};
 use workflow_api::triggers::TriggerList;
 use workflow_api::{DefinitionId, DefinitionStatus};
+use workflow_document::definition::Source;
+use workflow_document::{Located, Review};
 
 use super::app::{AppState, JsonResult, Owner, reject_ignored_limits};
 use super::document_body::DocumentBody;
-use crate::engine::{definitions, schedules, trigger_log};
+use crate::engine::{definitions, schedules, trigger_log, versions};
 use crate::model::start_request::take_dry_run;
 use crate::store;
-use workflow_document::definition::Source;
-use workflow_document::{Located, Review};
 
 pub(super) async fn add(
     app: AppState,
@@ -30,11 +30,11 @@ pub(super) async fn add(
     let now = app.clock.timestamp();
     let (added, is_new) = match definition {
         Ok(definition) if !is_dry_run => {
-            app.write(move |engine, tx, now| definitions::add(engine, tx, &owner, &definition, &json, now))
+            app.write(move |engine, tx, now| versions::add(engine, tx, &owner, &definition, &json, now))
                 .await?
         }
         definition => {
-            let check = app.read(move |engine, tx| definitions::check(engine, tx, &owner, &definition, &json, now));
+            let check = app.read(move |engine, tx| versions::check(engine, tx, &owner, &definition, &json, now));
             let mut checked = check.await?;
             checked.dry_run = is_dry_run;
             (checked, false)

@@ -21,6 +21,8 @@ use workflow_api::workflows::{
     WorkflowList,
 };
 use workflow_api::{StatusFilter, StepId, StepStatus, WorkflowId, WorkflowStatus};
+use workflow_document::Located;
+use workflow_document::definition::{Definition, Kind};
 
 use super::app::{App, AppState, JsonResult, Owner, actor, no_workflow, reject_ignored_limits};
 use super::document_body::DocumentBody;
@@ -32,8 +34,6 @@ use crate::model::start_request::{StartRequest, Target};
 use crate::model::steps::Steps;
 use crate::store;
 use crate::store::workflows::WorkflowRow;
-use workflow_document::Located;
-use workflow_document::definition::{Definition, Kind};
 
 /// Starts a workflow. The body is not deserialized into its type, because its hash identifies a repeated request.
 pub(super) async fn start(

@@ -10,11 +10,11 @@ use mime::Mime;
 use outbound::Reply;
 use service::http::{Packed, WARNING_HEADER, packed};
 use text::TextError;
+use workflow_document::size::check_size;
 
 use crate::model::attempt::AttemptResult;
 use crate::model::event::Purpose;
 use crate::model::state::WARNINGS_MAX;
-use workflow_document::size::check_size;
 
 /// Longest result of a step, in bytes.
 const RESULT_MAX: usize = 256 * 1024;

@@ -10,6 +10,9 @@ use expr::Json;
 use lru::LruCache;
 use tokio::sync::watch;
 use workflow_api::StepId;
+use workflow_document::Level;
+use workflow_document::definition::{Definition, Kind};
+use workflow_document::item::item_document;
 
 use super::cache::StateCache;
 use super::scopes::ScopeCache;
@@ -17,9 +20,6 @@ use crate::metrics::WorkflowMetrics;
 use crate::model::services::ConfiguredServices;
 use crate::store;
 use crate::store::workflows::WorkflowRow;
-use workflow_document::Level;
-use workflow_document::definition::{Definition, Kind};
-use workflow_document::item::item_document;
 
 /// Capacity of the cache of parsed documents.
 const CACHE_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();

@@ -2,7 +2,7 @@
 //!
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
-//! - `dry_run`: how a workflow would begin; `unstarted`: its state until then
+//! - `versions`: stores definitions; `dry_run`: how a workflow would begin; `unstarted`: its state until then
 //! - `children`: what parents and children ask of each other; `scopes`: what items read of their parent
 //! - `schedules`: starts at recurring times; `trigger_log`: what became of events and ticks; `progress`: publishes starts and steps
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
@@ -25,5 +25,6 @@ pub(crate) mod start;
 pub(crate) mod transition;
 pub(crate) mod trigger_log;
 mod unstarted;
+pub(crate) mod versions;
 
 pub(crate) use context::Engine;

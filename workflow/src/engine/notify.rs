@@ -7,6 +7,7 @@ use error::{Error, Result};
 use expr::Json;
 use workflow_api::events::Notification;
 use workflow_api::{StepStatus, WorkflowStatus};
+use workflow_document::definition::{Definition, Kind};
 
 use super::events;
 use crate::model::approval::human_task;
@@ -15,7 +16,6 @@ use crate::model::state::State;
 use crate::model::steps::Changes;
 use crate::store::queue::{NotifyTask, Task};
 use crate::store::workflows::WorkflowRow;
-use workflow_document::definition::{Definition, Kind};
 
 /// The parts of a workflow's state whose change is reported.
 pub(super) struct Snapshot {

@@ -12,6 +12,7 @@ use error::Result;
 use jobs::{Next, queue};
 use workflow_api::workflows::LogEvent;
 use workflow_api::{WorkflowId, WorkflowStatus};
+use workflow_document::definition::Definition;
 
 use super::children::Family;
 use super::context::Engine;
@@ -25,7 +26,6 @@ use crate::model::log::Line;
 use crate::store::events::NewWait;
 use crate::store::queue::{CallTask, Task, TimerTask};
 use crate::store::workflows::{self, NewLogEntry, WorkflowRow};
-use workflow_document::definition::Definition;
 
 /// A workflow whose row this transaction has locked or inserted.
 #[derive(Debug)]

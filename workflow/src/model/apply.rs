@@ -4,11 +4,11 @@ use clock::Timestamp;
 use error::{Error, Result};
 use expr::Json;
 use workflow_api::{StepStatus, WorkflowStatus};
+use workflow_document::definition::{CallStep, Definition, Kind};
 
 use super::event::{CallResult, Command, Event, JobKey, Purpose};
 use super::machine::Machine;
 use super::state::State;
-use workflow_document::definition::{CallStep, Definition, Kind};
 
 /// Applies an event.
 ///

@@ -8,11 +8,11 @@ use std::time::Duration;
 use clock::Timestamp;
 use expr::Json;
 use workflow_api::WorkflowStatus;
+use workflow_document::definition::{DELAY_DEFAULT, Definition, Kind, MAX_DELAY_DEFAULT, Until};
 
 use super::evaluate::warning_text;
 use super::event::{CallPlan, CallResult, Event, Purpose};
 use super::state::State;
-use workflow_document::definition::{DELAY_DEFAULT, Definition, Kind, MAX_DELAY_DEFAULT, Until};
 
 /// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
 pub(crate) const KEY_LIFETIME: Duration = Duration::from_hours(24);

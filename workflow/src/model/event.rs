@@ -7,9 +7,9 @@ use clock::Timestamp;
 use expr::Json;
 use serde::{Deserialize, Serialize};
 use workflow_api::{ServiceName, WorkflowId};
+use workflow_document::definition::Definition;
 
 use super::children::messages::{ChildCommand, ChildEvent};
-use workflow_document::definition::Definition;
 
 /// Something that happened to a workflow.
 #[derive(Debug, Clone, PartialEq)]

@@ -5,11 +5,11 @@ use std::cell::Ref;
 use clock::Timestamp;
 use expr::{Json, Values};
 use workflow_api::{StepStatus, WorkflowStatus};
+use workflow_document::definition::{Definition, Kind};
 
 use super::event::{Command, JobKey, Purpose};
 use super::state::State;
 use super::summary::Summary;
-use workflow_document::definition::{Definition, Kind};
 
 /// Largest total size of a workflow's results, in bytes.
 pub(super) const RESULTS_MAX: usize = 1024 * 1024;

@@ -4,10 +4,10 @@
 //! may have been sent, but their failure does not fail the workflow.
 
 use workflow_api::StepStatus;
+use workflow_document::definition::Kind;
 
 use super::event::{Command, JobKey, Purpose};
 use super::machine::Machine;
-use workflow_document::definition::Kind;
 
 impl Machine<'_> {
     /// Cancels the waits that are not needed, and the steps behind a loser that was cancelled or has failed.

@@ -11,12 +11,12 @@ use proptest::prelude::{ProptestConfig, any};
 use proptest::{prop_assert, prop_assert_eq, proptest};
 use serde_json::{Value, json};
 use workflow_api::{StepStatus, WorkflowStatus};
+use workflow_document::definition::Definition;
 
 use super::apply::apply;
 use super::attempt::{AttemptResult, History, NextAttempt, decide};
 use super::event::{CallPlan, Command, Event, JobKey, Purpose};
 use super::state::State;
-use workflow_document::definition::Definition;
 
 /// A sequence of random choices. Once it is used up, everything succeeds.
 pub(super) struct Tape<'a>(pub(super) std::slice::Iter<'a, u8>);

@@ -8,12 +8,12 @@ use clock::Timestamp;
 use expr::Json;
 use serde_json::{Value, json};
 use workflow_api::{StepStatus, WorkflowStatus};
+use workflow_document::definition::Definition;
 
 use super::apply::apply;
 use super::attempt::{AttemptResult, History, NextAttempt, decide};
 use super::event::{CallPlan, CallResult, Command, Event, JobKey, Purpose};
 use super::state::{State, StepState};
-use workflow_document::definition::Definition;
 
 struct Run {
     definition: Definition,

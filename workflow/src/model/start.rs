@@ -7,14 +7,14 @@ use std::time::Duration;
 use api_common::checks::{KEY_MAX, date, is_line};
 use expr::{Template, Values};
 use workflow_api::StepStatus;
-
-use super::evaluate::StepError;
-use super::event::{CallPlan, Command, JobKey, Purpose, Request};
-use super::machine::Machine;
 use workflow_document::definition::{Call, CallStep, Kind, Time};
 use workflow_document::duration;
 use workflow_document::headers::HEADERS_BYTES_MAX;
 use workflow_document::size::{check_size, memory_bytes};
+
+use super::evaluate::StepError;
+use super::event::{CallPlan, Command, JobKey, Purpose, Request};
+use super::machine::Machine;
 
 /// Marks an empty inserted value, until it is known whether it is in the path or the query.
 const NOTHING: char = '\0';

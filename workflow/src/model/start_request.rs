@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use workflow_api::DefinitionId;
 use workflow_api::document::field_names;
 use workflow_api::workflows::NamedStart;
-
-use super::keys::Keys;
 use workflow_document::definition::{Definition, Source};
 use workflow_document::size::{INPUT_MAX, check_size};
 use workflow_document::{Positions, Review, meant_field};
+
+use super::keys::Keys;
 
 /// A workflow that is about to start. For a trigger it is stored with the job.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use workflow_api::{StepStatus, WorkflowStatus};
+use workflow_document::definition::Compensation;
 
 use super::evaluate::StepError;
 use super::event::{CallPlan, CallResult, Command, JobKey, Purpose};
 use super::machine::Machine;
-use workflow_document::definition::Compensation;
 
 /// Attempts of an undo before a person has to decide.
 const ATTEMPTS: u32 = 10;
