@@ -15,7 +15,7 @@ use workflow_document::definition::{Definition, Kind};
 use workflow_document::item::item_document;
 
 use super::cache::StateCache;
-use super::scopes::ScopeCache;
+use super::scope_cache::ScopeCache;
 use crate::metrics::WorkflowMetrics;
 use crate::model::services::ConfiguredServices;
 use crate::store;

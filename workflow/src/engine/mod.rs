@@ -3,7 +3,7 @@
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
 //! - `versions`: stores definitions; `dry_run`: how a workflow would begin; `unstarted`: its state until then
-//! - `children`: what parents and children ask of each other; `scopes`: what items read of their parent
+//! - `children`: what parents and children ask of each other; `scopes`, `scope_cache`: what items read of their parent
 //! - `schedules`: starts at recurring times; `trigger_log`: what became of events and ticks; `progress`: publishes starts and steps
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
 //! - `cache`: large states between their transitions; `attempts`: how the calls of a workflow fare
@@ -20,6 +20,7 @@ pub(crate) mod events;
 mod notify;
 pub(crate) mod progress;
 pub(crate) mod schedules;
+mod scope_cache;
 mod scopes;
 pub(crate) mod start;
 pub(crate) mod transition;

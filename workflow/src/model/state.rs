@@ -12,7 +12,7 @@ use workflow_api::{WorkflowId, WorkflowStatus};
 use workflow_document::definition::Definition;
 
 use super::children::messages::ParentLink;
-use super::children::scope::Outer;
+use super::children::scope::{Outer, workflow_values};
 use super::keys::Keys;
 pub(crate) use super::step_state::{StepState, WARNINGS_MAX};
 use super::steps::Steps;
@@ -89,12 +89,6 @@ impl PartialEq for Input {
     fn eq(&self, other: &Self) -> bool {
         self.json == other.json
     }
-}
-
-/// What expressions read as `workflow`.
-pub(crate) fn workflow_values(id: &WorkflowId, scheduled_at: Option<Timestamp>) -> Values {
-    let scheduled_at = scheduled_at.map(|at| ("scheduled_at", Values::new(&at.to_string())));
-    Values::object([("id", Values::new(id))].into_iter().chain(scheduled_at))
 }
 
 impl State {

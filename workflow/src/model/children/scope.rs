@@ -1,11 +1,11 @@
 //! What the items of a `for_each` can read of their parent. It is taken once, when the step starts.
 
+use clock::Timestamp;
 use expr::{Json, Values};
 use serde::{Deserialize, Serialize};
 use workflow_api::{StepId, WorkflowId};
 use workflow_document::size::memory_bytes;
 
-use crate::model::state::workflow_values;
 use crate::model::step_state::StepState;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -13,7 +13,7 @@ pub(crate) struct Scope {
     pub(crate) list: Vec<Json>,
     pub(crate) input: Json,
     #[serde(default, skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
-    pub(super) scheduled_at: Option<clock::Timestamp>,
+    pub(super) scheduled_at: Option<Timestamp>,
     /// The steps that had ended.
     pub(super) steps: Vec<(StepId, StepState)>,
 }
@@ -44,6 +44,12 @@ impl Scope {
             .map(memory_bytes)
             .sum()
     }
+}
+
+/// What expressions read as `workflow`.
+pub(crate) fn workflow_values(id: &WorkflowId, scheduled_at: Option<Timestamp>) -> Values {
+    let scheduled_at = scheduled_at.map(|at| ("scheduled_at", Values::new(&at.to_string())));
+    Values::object([("id", Values::new(id))].into_iter().chain(scheduled_at))
 }
 
 /// The values that surround an item. The engine attaches them when it loads one; they are no part of its stored state.
