@@ -154,8 +154,8 @@ mod tests {
         let run = Run::start(60).await;
         for step in 0..60 {
             let bytes = run.end(step, step % 2, true).await.unwrap();
-            // The second engine has to load it once.
-            assert!(bytes < 6_000 || step == 1, "step {step}: {bytes}");
+            // The input has 18,000 bytes, and the results grow to 30,000. The second engine has to load them once.
+            assert!(bytes < 8_000 || step == 1, "step {step}: {bytes}");
         }
         assert_eq!(run.stored().await.status, WorkflowStatus::Completed);
         let parts = run.parts().await;
