@@ -140,9 +140,9 @@ impl Family<'_> {
                 id, version, timeout, ..
             },
         ) = (&self.row.owner, &**child);
-        let Some(stored) = crate::store::definitions::find(tx, owner, id, version.as_deref().unwrap_or_default())?
-        else {
-            return Ok(Err(definitions::no_version(id, version.as_deref())));
+        let stored = match definitions::lookup(tx, owner, id, version.as_deref())? {
+            Ok(stored) => stored,
+            Err(issue) => return Ok(Err(issue)),
         };
         let definition = self.engine.definition(tx, &stored.document_hash)?;
         let Prepared { input, mut warnings } = match definition.prepare_input(input) {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use api_common::TenantId;
+use api_common::{TenantId, nearest};
 use clock::Timestamp;
 use db::Transaction;
 use error::{Error, Result};
-use workflow_api::{DefinitionId, DefinitionStatus};
+use workflow_api::{DefinitionId, DefinitionStatus, ServiceName};
 use workflow_document::definition::{Definition, Referent};
 
 use super::context::Engine;
@@ -20,14 +20,25 @@ pub(crate) fn find(
     id: &DefinitionId,
     version: Option<&str>,
 ) -> Result<VersionRow> {
-    store::definitions::find(tx, owner, id, version.unwrap_or_default())?
-        .ok_or_else(|| Error::not_found(no_version(id, version)))
+    lookup(tx, owner, id, version)?.map_err(Error::not_found)
 }
 
-/// The message that there is no such version.
-pub(super) fn no_version(id: &DefinitionId, version: Option<&str>) -> String {
-    let version = version.map_or("active version".to_owned(), |version| format!("version {version:?}"));
-    format!("no {version} of a workflow {id:?}")
+/// Like [`find`], for callers to which a missing version is no error. The inner error says what is missing.
+pub(super) fn lookup(
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    id: &DefinitionId,
+    version: Option<&str>,
+) -> Result<Result<VersionRow, String>> {
+    let found = store::definitions::find(tx, owner, id, version.unwrap_or_default())?;
+    Ok(match (found, version) {
+        (Some(found), _) => Ok(found),
+        (None, Some(version)) => Err(format!("no version {version:?} of a workflow {id:?}")),
+        (None, None) if store::definitions::exists(tx, owner, id)? => Err(format!(
+            "no active version of a workflow {id:?}, only drafts or retired ones; activate one, or name its version"
+        )),
+        (None, None) => Err(format!("no active version of a workflow {id:?}")),
+    })
 }
 
 /// Probable mistakes in a document that is used at `now`. `stored` is its version, if it has one.
@@ -67,22 +78,30 @@ pub(crate) fn missing<'a>(
     let mut missing = Vec::new();
     for referent in referents {
         let issue = match referent {
-            Referent::Service(name) => store::services::find(tx, &engine.configured, owner, name)?
-                .is_none()
-                .then(|| format!("the service {name:?} is not registered; its steps wait until it is")),
-            Referent::Workflow(id, version) => {
-                let version = version.as_deref();
-                let found = store::definitions::find(tx, owner, id, version.unwrap_or_default())?;
-                let issue = || {
-                    format!(
-                        "there is {}; its step fails unless it is stored by then",
-                        no_version(id, version)
-                    )
-                };
-                found.is_none().then(issue)
-            }
+            Referent::Service(name) => unregistered(engine, tx, owner, name)?,
+            Referent::Workflow(id, version) => lookup(tx, owner, id, version.as_deref())?
+                .err()
+                .map(|issue| format!("there is {issue}; its step fails unless there is one by then")),
         };
         missing.extend(issue.map(|issue| (referent.clone(), issue)));
     }
     Ok(missing)
+}
+
+/// The warning about a service, if it is not registered.
+fn unregistered(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    owner: &TenantId,
+    name: &ServiceName,
+) -> Result<Option<String>> {
+    if store::services::find(tx, &engine.configured, owner, name)?.is_some() {
+        return Ok(None);
+    }
+    let services = store::services::list(tx, &engine.configured, owner)?;
+    let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
+    let hint = nearest(name.as_str(), &names).map_or_else(String::new, |meant| format!("; did you mean {meant:?}?"));
+    Ok(Some(format!(
+        "the service {name:?} is not registered; its steps wait until it is{hint}"
+    )))
 }

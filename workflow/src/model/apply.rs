@@ -206,7 +206,11 @@ impl Machine<'_> {
 
     fn decided(&mut self, step: usize, option: &str, by: &str, data: Json) -> Result<()> {
         let Kind::HumanTask { options, .. } = &self.definition.steps[step].kind else {
-            return Err(Error::conflict("this step is not for a person"));
+            return Err(Error::conflict(if self.state.steps[step].children.is_some() {
+                "this step is not for a person; the list of approvals names the items and child workflows that wait for one"
+            } else {
+                "this step is not for a person"
+            }));
         };
         if !options.iter().any(|known| known == option) {
             let issue = format!("{option:?}; expected {}", options.join(" or "));

@@ -165,3 +165,21 @@ async fn a_document_of_an_earlier_release_keeps_its_meaning() {
         workflows.wait(&workflow_id, Completed).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_misspelt_service_and_a_child_that_is_a_draft_get_hints() {
+    let shop = Shop::start().await;
+    let workflows = Workflows::start(&shop).await;
+    let call = json!({ "id": "a", "service": "shopp", "action": "a" });
+    workflows
+        .define(json!({ "id": "kid", "status": "draft", "steps": [call] }))
+        .await;
+    let document = json!({ "id": "x", "steps": [call, { "id": "b", "type": "workflow", "workflow": "kid" }] });
+    let (_, report) = workflows.call(Method::POST, "/workflows/validate", document).await;
+    for (number, words) in ["did you mean \"shop\"?", "only drafts"].into_iter().enumerate() {
+        assert!(
+            report["warnings"][number]["message"].as_str().unwrap().contains(words),
+            "{report}"
+        );
+    }
+}

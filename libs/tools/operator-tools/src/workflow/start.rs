@@ -44,7 +44,7 @@ pub(super) struct Args {
     #[arg(long)]
     pub(super) detach: bool,
 
-    /// Start nothing, and show the input and the first requests
+    /// Start nothing, and show the input and the first requests outside loops
     #[arg(long)]
     pub(super) dry_run: bool,
 }
