@@ -95,6 +95,10 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
     };
     names::check_document(&fields, wrapped.is_some());
     let (id, version, status) = (id(&fields), version(&fields), status(&outer, &fields));
+    if fields.source() != Source::Stored {
+        // Only editors read it, so only its type is checked.
+        _ = fields.string("$schema");
+    }
     if let Ok(Some(description)) = fields.string("description")
         && !is_short(description, DESCRIPTION_MAX)
     {
