@@ -4,12 +4,15 @@
 
 use std::sync::Arc;
 
-use kv_api::{AnswerError, CasAnswer, LockAnswer, OkAnswer, Operation, PutAnswer};
+use kv_api::{AnswerError, CasAnswer, IncrAnswer, LockAnswer, OkAnswer, Operation, PutAnswer};
 use register::Ballot;
 use register::change::Answer;
 use register::proposer::Outcome;
 
 use crate::admission::NotStarted;
+
+/// Most characters of a stored value that an error repeats.
+const SHOWN_CHARS: usize = 60;
 
 /// Why an operation has no proper answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,6 +48,19 @@ pub enum OpError {
     /// `If-Match` or `If-None-Match` does not hold for this version, or for an absent key.
     #[error("the precondition does not hold")]
     PreconditionFailed(Option<Ballot>),
+    /// An increment found this value, which is shortened.
+    #[error(
+        "key: its value is {0}; a signed 64-bit integer without fraction or exponent is expected; nothing was changed"
+    )]
+    NotAnInteger(String),
+    /// The result of an increment would be out of range.
+    #[error("by: {by} added to {current} does not fit a signed 64-bit integer; nothing was changed")]
+    Overflow {
+        /// The value found.
+        current: i64,
+        /// What was to be added.
+        by: i64,
+    },
     /// It could not be started.
     #[error(transparent)]
     NotStarted(#[from] NotStarted),
@@ -94,6 +110,13 @@ fn no_answer(silent: &[String]) -> String {
     }
 }
 
+fn shortened(value: &str) -> String {
+    match value.char_indices().nth(SHOWN_CHARS) {
+        Some((end, _)) => format!("{}…", &value[..end]),
+        None => value.to_owned(),
+    }
+}
+
 /// A value that was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
@@ -112,6 +135,8 @@ pub enum OpAnswer {
     Put(PutAnswer),
     /// To a CAS or a delete.
     Cas(CasAnswer),
+    /// To an increment.
+    Incr(IncrAnswer),
     /// To a lock.
     Lock(LockAnswer),
     /// To an unlock.
@@ -126,6 +151,7 @@ impl OpAnswer {
             Self::Found(_) => false,
             Self::Put(answer) => !answer.ok,
             Self::Cas(answer) => !answer.ok,
+            Self::Incr(answer) => !answer.ok,
             Self::Lock(answer) => !answer.ok,
             Self::Ok(answer) => !answer.ok,
         }
@@ -163,12 +189,17 @@ impl RegisterAnswer {
         }
     }
 
+    pub(crate) fn into_inner(self) -> Answer {
+        self.answer
+    }
+
     /// The answer that the operation would get as a single call.
     pub(crate) fn for_op(self, op: &Operation, rf: usize) -> Result<OpAnswer, OpError> {
         match op {
             Operation::Get(_) => self.for_get().map(OpAnswer::Found),
             Operation::Put(..) => self.for_put(rf).map(OpAnswer::Put),
             Operation::Cas(_) => self.for_cas().map(OpAnswer::Cas),
+            Operation::Incr(_) => self.for_incr().map(OpAnswer::Incr),
             Operation::Delete(..) => self.for_delete().map(OpAnswer::Cas),
             Operation::Lock(..) => self.for_lock().map(OpAnswer::Lock),
             Operation::Unlock(..) => self.for_release().map(|ok| OpAnswer::Ok(OkAnswer { ok })),
@@ -198,6 +229,14 @@ impl RegisterAnswer {
 
     pub(crate) fn for_cas(self) -> Result<CasAnswer, OpError> {
         Ok(CasAnswer::of_cas(self.answer)?)
+    }
+
+    pub(crate) fn for_incr(self) -> Result<IncrAnswer, OpError> {
+        match self.answer {
+            Answer::NotAnInteger { current } => Err(OpError::NotAnInteger(shortened(&current))),
+            Answer::Overflow { current, by } => Err(OpError::Overflow { current, by }),
+            other => Ok(IncrAnswer::of_incr(other)?),
+        }
     }
 
     pub(crate) fn for_delete(self) -> Result<CasAnswer, OpError> {

@@ -13,7 +13,8 @@ use register::{Ballot, HlcTime, Key, State};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::clocks::Clocks;
-use crate::front::KeyCommand;
+use crate::front::{KeyCommand, retry_of};
+use crate::key_space::last_change;
 
 /// A store keeps a tombstone for at least this long, so that repetitions find their request in it.
 pub(crate) const TOMBSTONE_KEEP_MS: u64 = 60_000;
@@ -83,15 +84,11 @@ pub(crate) struct Operation<'a> {
 
 impl<'a> Operation<'a> {
     pub(crate) fn new(command: &'a KeyCommand, retry: Retry, clocks: &'a Clocks) -> Self {
-        let checked = match retry {
-            Retry::Repeated { not_before, .. } => Some(ballot_at(not_before.unix_ms())),
-            _ => None,
-        };
         Self {
             command,
             retry,
             clocks,
-            checked,
+            checked: checked_at_first(retry),
             open_swaps: 0,
             trouble: "no answer in time".to_owned(),
         }
@@ -100,7 +97,7 @@ impl<'a> Operation<'a> {
     pub(crate) async fn run(mut self, cells: &impl Cells, deadline: Instant) -> Result<Answer, Failure> {
         let ended = timeout_at(deadline, self.swap_until_done(cells)).await;
         let may_take_effect =
-            self.command.command != Command::Get && (self.open_swaps > 0 || self.retry.may_be_repetition());
+            !self.command.command.is_read() && (self.open_swaps > 0 || self.retry.may_be_repetition());
         ended
             .unwrap_or(Err(CellError::Lost(self.trouble)))
             .map_err(|cause| Failure { cause, may_take_effect })
@@ -108,6 +105,10 @@ impl<'a> Operation<'a> {
 
     async fn swap_until_done(&mut self, cells: &impl Cells) -> Result<Answer, CellError> {
         let (mut cell, mut refusal) = (self.read(cells).await?, None);
+        if self.command.request.is_some() {
+            self.retry = retry_of(self.command.request, self.clocks);
+            self.checked = checked_at_first(self.retry);
+        }
         loop {
             let Applied { next, answer } = self.apply(&cell).map_err(CellError::Refused)?;
             let Some(next) = next.filter(|_| self.consistency() == Consistency::Quorum) else {
@@ -166,9 +167,9 @@ impl<'a> Operation<'a> {
 
     fn apply(&mut self, cell: &Cell) -> Result<Applied, String> {
         let (command, state) = (&self.command.command, cell.state.as_ref());
-        let newest = state.map(newest_ballot);
+        let newest = state.map(last_change);
         let observed = self.clocks.observe(newest.unwrap_or_default().time);
-        if *command != Command::Get {
+        if !command.is_read() {
             observed.map_err(|skew| skew.to_string())?;
         }
         let ballot = Ballot {
@@ -176,14 +177,19 @@ impl<'a> Operation<'a> {
             incarnation: self.clocks.incarnation(),
         };
         if let Some((state, made)) = state.zip(self.made_in(cell)) {
-            return Ok(change::repeated(command, state, made, ballot));
+            let repeated = change::repeated(command, state, made, ballot);
+            if repeated.answer == Answer::ResultForgotten {
+                self.open_swaps += 1;
+                return Err(change::RESULT_FORGOTTEN.to_owned());
+            }
+            return Ok(repeated);
         }
 
         // An absent cell may have had a tombstone. A kvfront whose clock is ahead may have removed it early.
         let ago = |ms| ballot_at(ballot.time.unix_ms().saturating_sub(ms));
         let remembered_ms = TOMBSTONE_KEEP_MS.saturating_sub(self.clocks.max_skew_ms());
         let forgotten = state.map_or(ago(remembered_ms), |state| state.lineage.since);
-        let may_be_made = *command != Command::Get && (self.open_swaps > 0 || !matches!(self.retry, Retry::Never(_)));
+        let may_be_made = !command.is_read() && (self.open_swaps > 0 || !matches!(self.retry, Retry::Never(_)));
         if may_be_made && self.checked.is_some_and(|checked| forgotten > checked) {
             self.open_swaps += 1;
             return Err("the key no longer remembers whether an earlier attempt took effect".to_owned());
@@ -198,9 +204,14 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// The ballot of a state's last change. A renewal keeps the version.
-fn newest_ballot(state: &State) -> Ballot {
-    state.lineage.changes.last().map_or(state.version, |(made, _)| *made)
+fn checked_at_first(retry: Retry) -> Option<Ballot> {
+    match retry {
+        Retry::Repeated { not_before, .. } => Some(Ballot {
+            time: not_before,
+            incarnation: 0,
+        }),
+        _ => None,
+    }
 }
 
 fn ballot_at(unix_ms: u64) -> Ballot {

@@ -15,6 +15,9 @@ pub struct ClientRequest {
     /// later time than the true one could let the change be made twice; an earlier one only makes *outcome unknown* likelier. None in
     /// the first attempt.
     pub first_attempt_unix_ms: Option<u64>,
+    /// If the attempt begins before this time, in Unix milliseconds, it counts as the first one despite `first_attempt_unix_ms`. Later, its
+    /// client may have given up on it and sent a retry, which the key may have forgotten already.
+    pub first_until_unix_ms: Option<u64>,
 }
 
 /// A command on a key.
@@ -43,18 +46,44 @@ impl KeyCommand {
     }
 }
 
-/// The name of an operation: its client's, or a random one.
+/// The name of an operation: its client's, or a random one. It depends on the time, so ask again after a wait.
 pub(crate) fn retry_of(request: Option<ClientRequest>, clocks: &Clocks) -> Retry {
-    match request {
+    let Some(request) = request else {
         // Zero is not a valid request id, so 1 replaces it (a chance of one in 2^64).
-        None => Retry::Never(RequestId(rand::random::<u64>().max(1))),
-        Some(ClientRequest {
+        return Retry::Never(RequestId(rand::random::<u64>().max(1)));
+    };
+    let is_early = |until_ms| clocks.now_unix_ms() < until_ms;
+    match request.first_attempt_unix_ms {
+        Some(first_unix_ms) if !request.first_until_unix_ms.is_some_and(is_early) => {
+            Retry::repeated(request.id, first_unix_ms, clocks.max_skew_ms())
+        }
+        _ => Retry::First(request.id),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use register::proposer::Limits;
+
+    use super::*;
+
+    #[test]
+    fn a_first_attempt_that_begins_late_is_a_repetition() {
+        let id = RequestId(7);
+        let request = ClientRequest {
             id,
-            first_attempt_unix_ms: None,
-        }) => Retry::First(id),
-        Some(ClientRequest {
-            id,
-            first_attempt_unix_ms: Some(first_unix_ms),
-        }) => Retry::repeated(id, first_unix_ms, clocks.max_skew_ms()),
+            first_attempt_unix_ms: Some(10_000),
+            first_until_unix_ms: Some(12_000),
+        };
+        let at = |now_ms| {
+            retry_of(
+                Some(request),
+                &Clocks::new(500, Limits::default(), Arc::new(move || now_ms)),
+            )
+        };
+        assert_eq!(at(11_999), Retry::First(id));
+        assert_eq!(at(12_000), Retry::repeated(id, 10_000, 500));
     }
 }

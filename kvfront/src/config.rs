@@ -86,7 +86,7 @@ pub struct Config {
     #[arg(long, env = "REPAIR_EVERY_SEC", default_value = "60", value_name = "SECONDS", value_parser = positive)]
     pub repair_every_sec: f64,
 
-    /// Seconds between two collections of tombstones, promises and values past their end
+    /// Seconds between two collections of tombstones and promises. Expiry does not wait for it, except on etcd while nobody watches
     #[arg(long, env = "COLLECT_EVERY_SEC", default_value = "5", value_name = "SECONDS", value_parser = positive)]
     pub collect_every_sec: f64,
 

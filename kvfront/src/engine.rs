@@ -8,7 +8,7 @@ use kv_api::ExportPage;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use register::Key;
-use register::proposer::{Limits, Outcome};
+use register::proposer::{Limits, Outcome, Retry};
 use service::Tasks;
 use service::clock::system_clock;
 use service::metrics::Metrics;
@@ -19,12 +19,13 @@ use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::front::{Front, KeyCommand, NotStarted};
 use crate::fronts::Fronts;
+use crate::key_space::KeySpace;
 use crate::metrics::FrontMetrics;
 use crate::on_etcd::EtcdEngine;
 use crate::scan::ScanRange;
 use crate::transport::Transport;
 use crate::upkeep::Upkeep;
-use crate::watch::Hub;
+use crate::watch::{Hub, Listener};
 use crate::{export, first_ring, scan};
 
 /// etcd's futures are boxed here, so that they do not enlarge those of our own nodes.
@@ -126,6 +127,26 @@ impl Engine {
         match self {
             Self::Nodes { fronts, .. } => fronts.current().answer(command).await,
             Self::Etcd(etcd) => etcd.answer(Box::pin(etcd.run(command)).await?),
+        }
+    }
+
+    /// Runs one attempt of a request that has several inside this kvfront. `retry` takes the place of the command's request.
+    pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<RegisterAnswer, OpError> {
+        let command = KeyCommand {
+            request: None,
+            ..command
+        };
+        match self {
+            Self::Nodes { fronts, .. } => fronts.current().answer_as(command, retry).await,
+            Self::Etcd(etcd) => etcd.answer(Box::pin(etcd.run_as(command, retry)).await?),
+        }
+    }
+
+    /// Reports all changes of locks from now on, until the future is dropped.
+    pub(crate) async fn listen_to_locks(&self, listener: Arc<dyn Listener>) {
+        match self {
+            Self::Nodes { hub, .. } => Box::pin(hub.listen(Key::lock(""), listener)).await,
+            Self::Etcd(etcd) => Box::pin(etcd.listen(KeySpace::Locks, listener)).await,
         }
     }
 

@@ -3,9 +3,10 @@
 //!
 //! An operation that was started ends within the limits' deadline.
 //!
-//! - `admitting`: when a call may start. `many`: the commands of a batch.
+//! - `admitting`: when a call may start. `many`: the commands of a batch. `expiring`: the tombstones of expired values.
 
 mod admitting;
+mod expiring;
 mod many;
 
 use std::sync::Arc;
@@ -137,18 +138,28 @@ impl Front {
         answer_of(self.finish(command, Scope::AnyDocument).await)
     }
 
-    async fn finish(&self, command: KeyCommand, scope: Scope) -> Finished {
+    /// Like [`Self::answer`], with `retry` for a command that has no request.
+    pub(crate) async fn answer_as(&self, command: KeyCommand, retry: Retry) -> Result<RegisterAnswer, OpError> {
+        answer_of(self.finish_as(command, retry, Scope::AnyDocument).await)
+    }
+
+    fn finish(&self, command: KeyCommand, scope: Scope) -> impl Future<Output = Finished> {
+        let retry = retry_of(command.request, &self.clocks);
+        self.finish_as(command, retry, scope)
+    }
+
+    async fn finish_as(&self, command: KeyCommand, retry: Retry, scope: Scope) -> Finished {
         let KeyCommand {
             key,
             command,
             consistency,
             request,
         } = command;
-        let (kind, retry) = (OpKind::from(&command), retry_of(request, &self.clocks));
+        let kind = OpKind::from(&command);
         if self.is_clock_refused(&key, consistency) {
             return self.not_started(&key, retry, CLOCK_REFUSED.to_owned());
         }
-        let turn = if command == Command::Get {
+        let turn = if command.is_read() {
             None
         } else {
             let asked = Instant::now();
@@ -170,6 +181,7 @@ impl Front {
                 }
             }
         };
+        let retry = request.map_or(retry, |_| retry_of(request, &self.clocks));
         self.drive(self.running(key, command, retry, consistency, turn, scope))
             .await
     }

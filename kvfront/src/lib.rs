@@ -5,8 +5,9 @@
 //!
 //! A call goes down this list, and its answer up:
 //!
-//! - `api`: the HTTP routes and their description. [`ops`]: checks calls and turns them into register commands. `scan`, `export` and
-//!   `watch`: the calls on many keys. [`answers`]: turns the register's answer into an answer or error of the API.
+//! - `api`: the HTTP routes and their description. [`ops`]: checks calls and turns them into register commands. `scan`, `export`,
+//!   `prefix` and `watch`: the calls on many keys. [`answers`]: turns the register's answer into an answer or error of the API.
+//! - `locks`: who holds locks, and acquisitions that wait.
 //! - `engine`: our own nodes, as below, or `on_etcd`, where `cells` runs the operations.
 //! - [`fronts`]: the front of the newest ring document. `first_ring`: the document at the start.
 //! - [`front`]: `admission`, and `turns` at a key; `driver`: runs a `command` to its end.
@@ -31,9 +32,12 @@ mod export;
 mod first_ring;
 pub mod front;
 pub mod fronts;
+mod key_space;
+mod locks;
 pub mod metrics;
 mod on_etcd;
 pub mod ops;
+mod prefix;
 pub mod ring;
 mod scan;
 pub mod transport;
@@ -54,6 +58,7 @@ pub use config::Config;
 pub use etcd_config::EtcdArgs;
 
 use crate::engine::Engine;
+use crate::locks::{MAX_LOCK_WAITERS, Waiters};
 use crate::ops::Ops;
 
 /// Serves until `shutdown`. Operations under way then are answered within the server's grace.
@@ -75,8 +80,12 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
         default_consistency: config.default_consistency.into(),
         max_value_bytes: config.max_value_bytes,
     });
+    let waiters = Waiters::new(Arc::clone(&ops), MAX_LOCK_WAITERS, &metrics, shutdown.child());
     let routes = api::routes(
-        api::Api { ops: Arc::clone(&ops) },
+        api::Api {
+            ops: Arc::clone(&ops),
+            waiters,
+        },
         tasks.clone(),
         metrics,
         tracer,

@@ -33,6 +33,8 @@ pub(crate) enum OpKind {
     Lock,
     Unlock,
     Renew,
+    Inspect,
+    Incr,
     Settle,
 }
 
@@ -46,6 +48,8 @@ impl From<&Command> for OpKind {
             Command::Acquire { .. } => Self::Lock,
             Command::Release { .. } => Self::Unlock,
             Command::Renew { .. } => Self::Renew,
+            Command::Inspect => Self::Inspect,
+            Command::Increment { .. } => Self::Incr,
         }
     }
 }
@@ -60,6 +64,8 @@ impl OpKind {
             Self::Lock => "lock",
             Self::Unlock => "unlock",
             Self::Renew => "renew",
+            Self::Inspect => "inspect",
+            Self::Incr => "incr",
             Self::Settle => "settle",
         }
     }

@@ -5,7 +5,10 @@
 
 use std::sync::Arc;
 
-use kv_api::{CasAnswer, CasRequest, DeleteQuery, LockAnswer, Operation, PutAnswer, PutBody, RequestName, Version};
+use kv_api::{
+    CasAnswer, CasRequest, DeleteQuery, IncrAnswer, IncrRequest, LockAnswer, Operation, PutAnswer, PutBody,
+    RequestName, Version,
+};
 use register::change::{Command, ExactJson, Expect, Precondition};
 use register::proposer::{Consistency, Outcome};
 use register::{Ballot, Key};
@@ -13,6 +16,10 @@ use register::{Ballot, Key};
 use crate::answers::{Found, OpAnswer, OpError};
 use crate::engine::Engine;
 use crate::front::{ClientRequest, KeyCommand};
+
+/// For this long after the time in its request id, the first attempt at an increment is taken to be the only one. It is the deadline of an
+/// operation, before which a client has no reason to retry.
+const FIRST_INCREMENT_MS: u64 = 2_000;
 
 /// What an operation needs besides its engine.
 #[derive(Debug)]
@@ -34,10 +41,14 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    fn request(self) -> ClientRequest {
+    fn request(self, command: &Command) -> ClientRequest {
+        let first_ms = self.name.first_attempt_unix_ms();
+        // An increment that waited in a paused kvfront would count a second time. Other changes rely on `is_first` however old they are.
+        let may_be_overtaken = self.is_first && matches!(command, Command::Increment { .. });
         ClientRequest {
             id: self.name.id(),
-            first_attempt_unix_ms: (!self.is_first).then(|| self.name.first_attempt_unix_ms()),
+            first_attempt_unix_ms: (!self.is_first || may_be_overtaken).then_some(first_ms),
+            first_until_unix_ms: may_be_overtaken.then_some(first_ms + FIRST_INCREMENT_MS),
         }
     }
 }
@@ -94,6 +105,24 @@ impl Ops {
         self.engine.run(linearizable(key, cas, attempt)).await?.for_cas()
     }
 
+    /// Adds to an integer.
+    ///
+    /// # Errors
+    /// [`OpError::NotAnInteger`], [`OpError::Overflow`], and those of any operation. A fence that is too low is an answer, not an error.
+    pub async fn incr(&self, body: &IncrRequest, attempt: Option<Attempt>) -> Result<IncrAnswer, OpError> {
+        let incr = linearizable(data_key(&body.key)?, incr_command(body)?, attempt);
+        let now_ms = self.engine.clocks().now_unix_ms();
+        let first = attempt.filter(|attempt| attempt.is_first);
+        let age_ms = first.map_or(0, |first| now_ms.saturating_sub(first.name.first_attempt_unix_ms()));
+        match self.engine.run(incr).await {
+            Err(OpError::Unknown(reason)) if age_ms >= FIRST_INCREMENT_MS => Err(OpError::Unknown(format!(
+                "{reason}; this first attempt counts as a retry, because its Request-Id is {age_ms} ms old and less than \
+                 {FIRST_INCREMENT_MS} ms are expected; check the client's clock"
+            ))),
+            answer => answer?.for_incr(),
+        }
+    }
+
     /// Deletes a key; with a version or a precondition, only while that holds.
     ///
     /// # Errors
@@ -134,9 +163,10 @@ impl Ops {
         owner: Option<&str>,
         attempt: Option<Attempt>,
     ) -> Result<LockAnswer, OpError> {
-        let key = lock_key(name)?;
-        let acquire = acquire_command(ttl_sec, owner, attempt)?;
-        self.engine.run(linearizable(key, acquire, attempt)).await?.for_lock()
+        self.engine
+            .run(acquisition(name, ttl_sec, owner, attempt)?)
+            .await?
+            .for_lock()
     }
 
     /// Frees a lock: only that of `token`, or, without token, only one taken without owner. True when it is free for the caller's sake.
@@ -165,6 +195,7 @@ impl Ops {
                 return Ok(command(key, self.put_command(body)?, self.default_consistency, attempt));
             }
             Operation::Cas(body) => self.cas_command(body),
+            Operation::Incr(body) => incr_command(body),
             Operation::Delete(_, query) => delete_command(query),
             Operation::Lock(_, query) => acquire_command(query.ttl_sec, query.owner.as_deref(), attempt),
             Operation::Unlock(_, query) => release_command(query.token.as_deref()),
@@ -269,10 +300,10 @@ impl Ops {
 
 fn command(key: Key, command: Command, consistency: Consistency, attempt: Option<Attempt>) -> KeyCommand {
     KeyCommand {
+        request: attempt.map(|attempt| attempt.request(&command)),
         key,
         command,
         consistency,
-        request: attempt.map(Attempt::request),
     }
 }
 
@@ -280,11 +311,30 @@ fn linearizable(key: Key, change: Command, attempt: Option<Attempt>) -> KeyComma
     command(key, change, Consistency::Quorum, attempt)
 }
 
+fn incr_command(body: &IncrRequest) -> Result<Command, OpError> {
+    Ok(Command::Increment {
+        by: body.by.unwrap_or(kv_api::DEFAULT_INCREMENT),
+        ttl_ms: body.ttl_sec.map(kv_api::ttl_ms).transpose()?,
+        fence: body.fence,
+    })
+}
+
 fn delete_command(query: &DeleteQuery) -> Result<Command, OpError> {
     Ok(Command::Delete {
         version: query.version.as_ref().map(parse_version).transpose()?,
         fence: query.fence,
     })
+}
+
+/// The checked command that takes a lock.
+pub(crate) fn acquisition(
+    name: &str,
+    ttl_sec: Option<f64>,
+    owner: Option<&str>,
+    attempt: Option<Attempt>,
+) -> Result<KeyCommand, OpError> {
+    let key = lock_key(name)?;
+    Ok(linearizable(key, acquire_command(ttl_sec, owner, attempt)?, attempt))
 }
 
 fn acquire_command(ttl_sec: Option<f64>, owner: Option<&str>, attempt: Option<Attempt>) -> Result<Command, OpError> {

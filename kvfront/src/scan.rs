@@ -51,7 +51,7 @@ pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) ->
         let records = records(front, &pages, range.reverse)?;
         let bound = safe_bound(&pages, &records, range.reverse);
         let now_unix_ms = front.clocks.now_unix_ms();
-        let judged = judge_all(&records, bound, range.reverse, limit - items.count, |key, copies| {
+        let judged = judge_all(&records, bound, &range, limit - items.count, |key, copies| {
             let preference = front.ring.preference_of_partition(partition_of_text(key));
             preference.map_or(Verdict::Doubt, |preference| {
                 judge(preference, copies, |node| records[node].is_some(), now_unix_ms)
@@ -222,11 +222,11 @@ fn safe_bound<'a>(
 }
 
 /// Merges the records: the keys of all pages up to the bound in the order of the scan, each with what `judge` says of its copies, until
-/// there are `wanted` values or too many bytes of them. Data keys only.
+/// there are `wanted` values or too many bytes of them. Only keys of the range's space.
 fn judge_all<'a>(
     records: &[Option<Vec<ScanRecord<'a>>>],
     bound: Option<&str>,
-    reverse: bool,
+    &ScanRange { space, reverse, .. }: &ScanRange,
     wanted: usize,
     judge: impl Fn(&'a str, &[KeyCopy<'a>]) -> Verdict<'a>,
 ) -> Vec<(&'a str, Verdict<'a>)> {
@@ -254,7 +254,7 @@ fn judge_all<'a>(
                 *ahead = behind;
             }
         }
-        if !key.starts_with(Key::DATA) {
+        if !space.contains(key) {
             continue;
         }
         let verdict = judge(key, &copies);
@@ -274,7 +274,8 @@ mod tests {
     use register::scan::{BallotBytes, ScanRecord, ScanValue};
     use register::{Ballot, HlcTime};
 
-    use super::{Items, KeyCopy, Verdict, judge, judge_all, safe_bound};
+    use super::{Items, KeyCopy, ScanRange, Verdict, judge, judge_all, safe_bound};
+    use crate::key_space::KeySpace;
     use crate::ring::Preference;
     use crate::transport::ScanPage;
 
@@ -443,7 +444,13 @@ mod tests {
             .collect();
         let bound = safe_bound(pages, &records, reverse);
         let holders = std::cell::RefCell::new(Vec::new());
-        let judged = judge_all(&records, bound, reverse, wanted, |key, copies| {
+        let range = ScanRange {
+            space: KeySpace::Data,
+            prefix: String::new(),
+            after: None,
+            reverse,
+        };
+        let judged = judge_all(&records, bound, &range, wanted, |key, copies| {
             let nodes = copies.iter().map(|(node, _)| *node).collect();
             holders.borrow_mut().push((key.to_owned(), nodes));
             Verdict::Value {

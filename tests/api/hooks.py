@@ -1,5 +1,6 @@
 """What Schemathesis cannot know of these APIs."""
 
+import contextlib
 import os
 import re
 import time
@@ -15,6 +16,8 @@ ENDPOINT_MAX = 2048  # characters, as the document says
 ENDPOINTS_MAX = 9
 EXPRESSION_MAX = 4 * 1024  # characters
 PEM_MAX = 32 * 1024  # characters
+LOCK_WAIT_SEC = 0.01
+LOCK_WAIT_MAX_SEC = 60
 KV_FIELDS = set("ops ordered atomic op key request_id value old new version ttl_sec fence owner token".split())
 RECEIVER = os.environ.get("RECEIVER", "")
 ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION", "MOBILE_PUSH", "S3")  # fields with somebody whom our services call
@@ -38,6 +41,8 @@ def before_call(context, case, kwargs):
         if re.fullmatch("[1-9][0-9]*", str(headers.get(ATTEMPT, "1"))):
             headers[ATTEMPT] = "1"
     body = case.body if isinstance(case.body, dict) else {}
+    if case.path.startswith("/lock/acquire/"):
+        shorten_wait(case.query or {})
     if case.path == "/zones":
         headers.pop("If-Match", None)  # no made-up tag is the city's
     times = [body.get("not_before"), body.get("deadline")]
@@ -69,6 +74,13 @@ def before_call(context, case, kwargs):
             for name in change.keys() - KV_FIELDS:
                 del change[name]
                 change["comment"] = name
+
+
+def shorten_wait(query: dict[str, object]) -> None:
+    """Keeps a request from waiting for a lock that an earlier one holds. An invalid time stays."""
+    with contextlib.suppress(ValueError):
+        if LOCK_WAIT_SEC < float(str(query.get("wait_sec"))) <= LOCK_WAIT_MAX_SEC:
+            query["wait_sec"] = LOCK_WAIT_SEC
 
 
 def prepare(value: object) -> None:

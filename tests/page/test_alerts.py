@@ -94,7 +94,9 @@ def carried_order(system: System, drone_type: str) -> dict[str, Any]:
     way = {"origin": drone["pos"], "destination": {"lat": 41.85, "lon": 12.50}}
     order = way | {"weight": {"light": 1, "heavy": 9}[drone_type], "reference": "A-1042"}
     path = "/deliveries/" + system.call("POST", "/deliveries", order)["id"]
-    assert wait_for(lambda: system.call("GET", path)["leg"] == "to_destination", WAIT_SEC, 0.05)
+    assert wait_for(lambda: system.call("GET", path)["leg"] == "to_destination", WAIT_SEC, 0.05), system.call(
+        "GET", path
+    )
     return dict(system.call("GET", path))
 
 

@@ -39,9 +39,11 @@ TABLES = {
     "kvfront": [
         (r"GET /(cluster|ring|ring/change)", STAFF),
         (r"PUT /ring|DELETE /ring/change", ""),
-        (r"(GET|PUT|DELETE) /kv/(cas|batch)|GET /export", ""),
-        (r"\w+ /kv/", "kv drone"),  # refused as an empty key
-        (r"\w+ /(kv|kv/.+|lock/.+|explain/x|watch)", "kv"),
+        (r"(GET|PUT|DELETE) /kv/(cas|incr|batch)", ""),
+        (r"GET /lock/(acquire|release|renew)/x", ""),  # reads a lock named `acquire/x`, outside the prefix
+        (r"GET /(count|export)", "kv"),
+        (r"\w+ /(kv|lock)/", "kv drone"),  # refused as an empty key
+        (r"\w+ /(kv|kv/.+|lock/.+|locks|locks/watch|explain/x|watch)", "kv"),
     ],
     "kvstore_a": [(r"GET /ready/voting", PUBLIC), (r"POST /internal/.*", NOBODY), (r"\w+ /(kv|lock|status).*", "")],
     "distributor": [
@@ -132,6 +134,10 @@ def changes(key, value):
     ]
 
 
+def increments(key):
+    return [("POST /kv/incr", {"key": key}), ("POST /kv/batch", {"ops": [{"op": "incr", "key": key}]})]
+
+
 def check_kv(checks, system):
     def statuses(key, requests, server="kvfront"):
         return {system.call(server, line, key, body).status for line, body in requests}
@@ -143,6 +149,7 @@ def check_kv(checks, system):
         checks.check(f"it changes {other} in none", got == {403}, got)
     checks.check("nor anything at a kvstore", statuses(drone, changes("drone:own-1", 1), "kvstore_a") == {403})
     checks.check("its record cannot name another drone", statuses(drone, changes("drone:own-1", {"id": "drone-2"})[:2]) == {403})
+    checks.check("nor become a counter", statuses(drone, increments("drone:own-1") + increments("drone:drone-2")) == {403})
     mixed = {"ops": [{"op": "put", "key": f"drone:{name}", "value": {}} for name in ("own-1", "drone-2")]}
     got = [system.call("kvfront", "POST /kv/batch", drone, mixed).status, system.call("kvfront", "GET /kv/drone:own-1", drone).status]
     checks.check("a batch with one foreign key does nothing", got == [403, 404], got)
@@ -162,7 +169,39 @@ def check_kv(checks, system):
     statuses(system.admin, [(f"DELETE /kv/delivery:{order}", None) for order in ("mine", "other")])
 
     app, wide = system.key("kv:app:"), system.key("kv:")
-    lists = lambda prefix: [(f"GET /{call}?prefix={prefix}", None) for call in ("kv", "watch")]  # noqa: E731
+    lists = lambda prefix: [(f"GET /{call}?prefix={prefix}", None) for call in ("kv", "watch", "count", "export", "locks", "locks/watch")] + [(f"DELETE /kv?prefix={prefix}", None)] * bool(prefix)  # noqa: E731
     checks.check("kv:PREFIX uses all below its prefix", statuses(app, changes("app:1", 1) + lists("app:")) == {200})
     checks.check("and nothing beside it", statuses(app, changes("apple", 1) + lists("app") + lists("")) == {403})
+    checks.check("it increments below its prefix", statuses(app, increments("app:count")) == {200})
+    checks.check("and nowhere else", statuses(app, increments("apple")) | statuses(wide, increments("auth:count") + increments("audit:0")) == {403})
     checks.check("no prefix reaches keys or the audit log", statuses(wide, changes("auth:key:0", 1) + changes("audit:0", 1) + lists("a")) == {403})
+
+
+def check_prefix_backup(checks, system):
+    """An application saves, deletes and restores its keys with its own key, while the installation runs."""
+    app = system.key("kv:saved:")
+    run = lambda line, key=app: system.run(f"dronedispatch {line} --url {system.url('kvfront')}", API_KEY=key)  # noqa: E731
+    export = lambda: system.call("kvfront", "GET /export?prefix=saved", system.admin).body["items"]  # noqa: E731
+    for key, options in (("saved:a:1", {"fence": 7}), ("saved:b", {"ttl_sec": 900}), ("savedbeside", {})):
+        system.call("kvfront", f"PUT /kv/{key}", system.admin, {"value": key, **options})
+    saved = run("backup saved.jsonl --prefix saved:")
+    checks.check("kv:PREFIX saves its prefix", saved.returncode == 0 and saved.stdout.startswith("saved 2 keys"), saved)
+    system.call("kvfront", "PUT /kv/saved:a:1", app, {"value": "later", "fence": 9})
+    for line, said in [
+        ("backup other.jsonl --prefix saved", "kv:PREFIX"),
+        ("backup other.jsonl --prefix saved:c", "no key has the prefix"),
+        ("restore saved.jsonl", "expected an empty one"),
+        ("restore saved.jsonl --prefix saved", "does not cover"),
+        ("restore saved.jsonl --prefix saved:c", "it has no key"),
+        ("restore saved.jsonl --parts kv,workflow", "no data of the workflow service"),
+    ]:
+        got = run(line)
+        checks.check(f"`{line}` fails and says why", got.returncode == 1 and said in got.stderr, got)
+    whole = run("backup whole.jsonl --parts kv", system.admin)
+    for line, value in (("restore saved.jsonl", "saved:a:1"), ("restore whole.jsonl --prefix saved:", "later")):
+        deleted = system.call("kvfront", "DELETE /kv?prefix=saved:", app).body
+        got, items = run(line), export()
+        found = [(item["key"], item.get("fence"), "expires_at_ms" in item) for item in items]
+        expected = [("saved:a:1", 9, False), ("saved:b", None, True), ("savedbeside", None, False)]
+        is_right = found == expected and items[0]["value"] == value
+        checks.check(f"`{line}` restores the prefix with expiry and fences", deleted["deleted"] == 2 and is_right, (whole, got, items))

@@ -25,7 +25,7 @@ fn is_locked(fake: &FakeKv) -> bool {
     fake.with(|store| store.is_locked("job"))
 }
 
-fn send(signal: &str, process: &str) -> bool {
+pub(crate) fn send(signal: &str, process: &str) -> bool {
     let sent = Command::new("kill").args([signal, process.trim()]).output();
     sent.unwrap().status.success()
 }

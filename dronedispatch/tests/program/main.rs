@@ -5,6 +5,8 @@
     reason = "a panic in a test's helpers is the report, as it is in the tests"
 )]
 
+mod cluster;
+mod coordination;
 mod docs;
 mod fleet;
 mod lock;

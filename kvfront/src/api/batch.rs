@@ -169,6 +169,7 @@ fn answer_body(ops: &[Op], results: Vec<OpResult>) -> Vec<u8> {
             }
             Some(Ok(OpAnswer::Put(answer))) => write_result(&mut out, 200, answer),
             Some(Ok(OpAnswer::Cas(answer))) => write_result(&mut out, 200, answer),
+            Some(Ok(OpAnswer::Incr(answer))) => write_result(&mut out, 200, answer),
             Some(Ok(OpAnswer::Lock(answer))) => write_result(&mut out, 200, answer),
             Some(Ok(OpAnswer::Ok(answer))) => write_result(&mut out, 200, answer),
             Some(Err(error)) => write_error(&mut out, error),

@@ -19,6 +19,8 @@ impl From<OpError> for ApiError {
             OpError::Named { field, .. } => Self::invalid(detail).with("field", field),
             OpError::TooLarge { .. } | OpError::TooLargeForEtcd => Self::too_large(detail),
             OpError::PreconditionFailed(current) => kv_http::precondition_failed(current),
+            OpError::NotAnInteger(_) => Self::conflict(detail).with("field", "key"),
+            OpError::Overflow { .. } => Self::conflict(detail).with("field", "by"),
             OpError::NotStarted(reason) => not_started(&reason),
             OpError::Unavailable {
                 answered,

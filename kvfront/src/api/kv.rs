@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use kv_api::{CasAnswer, CasRequest, ConsistencyQuery, DeleteQuery, ExportPage, PutBody, ScanQuery, write_open_item};
 use kv_http::{Call, CheckedJson, Checks, NoBody, etag, precondition_failed};
 use register::proposer::Consistency;
-use service::auth::Principal;
+use service::auth::{Principal, Right};
 use service::http::route::{Input, Route};
 use service::http::{ApiError, Json, Query};
 
@@ -17,6 +17,7 @@ use super::request_headers::RequestHeaders;
 use super::rights::{self, Action};
 use super::state::Api;
 use crate::answers::{Found, OpError};
+use crate::key_space::KeySpace;
 use crate::scan::{self, ScanRange};
 
 /// Bytes of an item besides its key and value.
@@ -24,7 +25,7 @@ const ITEM_BYTES: usize = 80;
 
 /// How many operations a scan counts as. It reads so much from every node that only a few scans at a time get their pages before these are
 /// given up, and each page that is missing causes hundreds of reads.
-const SCAN_OPERATIONS: usize = 4 * scan::PARALLEL_READS;
+pub(super) const SCAN_OPERATIONS: usize = 4 * scan::PARALLEL_READS;
 
 /// The key of the path, decoded from its raw form: an encoded `/` or `:` is part of the key, and so is a plain one.
 #[derive(Debug, Clone)]
@@ -159,13 +160,7 @@ pub(super) async fn scan(
 ) -> Result<Response, ApiError> {
     rights::check(&principal, &query.prefix, Action::List)?;
     checks.unconditional(Call::List)?;
-    let limit = match query.limit.unwrap_or(kv_api::DEFAULT_SCAN_LIMIT) {
-        limit @ 1..=kv_api::MAX_SCAN_LIMIT => limit,
-        limit => {
-            let expected = format!("1 to {}", kv_api::MAX_SCAN_LIMIT);
-            return Err(ApiError::invalid(format!("limit: got {limit}; {expected} is expected")).with("field", "limit"));
-        }
-    };
+    let limit = limit_of(query.limit)?;
     let range = range_of(query)?;
     let answer = api
         .run_sized(
@@ -178,10 +173,15 @@ pub(super) async fn scan(
 
 pub(super) async fn export(
     State(api): State<Api>,
+    principal: Principal,
     Query(query): Query<ScanQuery>,
     checks: Checks,
     _: NoBody,
 ) -> Result<Json<ExportPage>, ApiError> {
+    rights::check(&principal, &query.prefix, Action::List)?;
+    if query.prefix.is_empty() {
+        principal.need(Right::Admin)?;
+    }
     checks.unconditional(Call::List)?;
     if query.limit.is_some() {
         checks
@@ -197,7 +197,17 @@ pub(super) async fn export(
     .map(Json)
 }
 
-fn range_of(query: ScanQuery) -> Result<ScanRange, ApiError> {
+pub(super) fn limit_of(limit: Option<usize>) -> Result<usize, ApiError> {
+    match limit.unwrap_or(kv_api::DEFAULT_SCAN_LIMIT) {
+        limit @ 1..=kv_api::MAX_SCAN_LIMIT => Ok(limit),
+        limit => {
+            let expected = format!("1 to {}", kv_api::MAX_SCAN_LIMIT);
+            Err(ApiError::invalid(format!("limit: got {limit}; {expected} is expected")).with("field", "limit"))
+        }
+    }
+}
+
+pub(super) fn range_of(query: ScanQuery) -> Result<ScanRange, ApiError> {
     for (field, text) in [("prefix", Some(&query.prefix)), ("after", query.after.as_ref())] {
         if text.is_some_and(|text| text.len() > kv_api::MAX_KEY_BYTES) {
             let detail = format!("{field}: at most {} bytes are allowed", kv_api::MAX_KEY_BYTES);
@@ -205,6 +215,7 @@ fn range_of(query: ScanQuery) -> Result<ScanRange, ApiError> {
         }
     }
     Ok(ScanRange {
+        space: KeySpace::Data,
         prefix: query.prefix,
         after: query.after,
         reverse: query.reverse,

@@ -4,11 +4,14 @@
 
 mod admin;
 mod batch;
+mod counter;
 mod errors;
 mod explain;
 mod kv;
 mod lock;
+mod lock_status;
 mod overload;
+mod prefix;
 mod request_headers;
 mod rights;
 mod ring_change;

@@ -7,8 +7,7 @@ use serde_json::Value;
 use service::auth::{Principal, Role};
 use service::http::ApiError;
 
-/// No role `kv:PREFIX` reaches these.
-const RESERVED: [&str; 2] = [AUTH_PREFIX, AUDIT_PREFIX];
+use crate::prefix::RESERVED;
 
 /// Largest record that a drone may write. Several services read the whole fleet many times a second.
 const DRONE_RECORD_MAX_BYTES: usize = 16 * 1024;
@@ -19,9 +18,11 @@ pub(super) enum Action<'a> {
     Read,
     /// Writes this value.
     Write(&'a RawValue),
+    /// Adds to its value.
+    Increment,
     /// Deletes it, or uses the lock of that name.
     Change,
-    /// Scans or watches all keys that begin with it.
+    /// Scans, watches, counts, exports or deletes all keys that begin with it.
     List,
 }
 
@@ -32,6 +33,7 @@ impl<'a> From<&'a Operation> for Action<'a> {
             Operation::Put(_, PutBody { value, .. }) | Operation::Cas(CasRequest { new: value, .. }) => {
                 Self::Write(value)
             }
+            Operation::Incr(_) => Self::Increment,
             Operation::Delete(..) | Operation::Lock(..) | Operation::Unlock(..) => Self::Change,
         }
     }
@@ -42,7 +44,15 @@ pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Res
     if principal.roles.iter().any(|role| allows(role, key, action)) {
         return Ok(());
     }
+    let prefixes: Vec<&String> = principal.roles.iter().filter_map(kv_prefix).collect();
     Err(principal.forbidden(&match action {
+        Action::List if !prefixes.is_empty() && !prefixes.iter().any(|prefix| key.starts_with(*prefix)) => {
+            let prefixes: Vec<String> = prefixes.iter().map(|prefix| format!("{prefix:?}")).collect();
+            format!(
+                "prefix: got {key:?}; one that begins with {} is expected",
+                prefixes.join(" or ")
+            )
+        }
         _ if is_reserved(key, action) => {
             format!("{key:?} reaches into {AUTH_PREFIX} or {AUDIT_PREFIX}, which need the role admin")
         }
@@ -51,9 +61,17 @@ pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Res
             format!("a drone's record must have its own `id`, and at most {DRONE_RECORD_MAX_BYTES} bytes")
         }
         Action::Write(_) => format!("no right to write {key:?}"),
+        Action::Increment => format!("no right to increment {key:?}"),
         Action::Change => format!("no right to delete or lock {key:?}"),
         Action::List => format!("no right to all keys that begin with {key:?}"),
     }))
+}
+
+fn kv_prefix(role: &Role) -> Option<&String> {
+    match role {
+        Role::Kv(prefix) => Some(prefix),
+        _ => None,
+    }
 }
 
 fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
@@ -70,6 +88,8 @@ fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
                         && value.get().len() <= DRONE_RECORD_MAX_BYTES
                         && field(value.get(), "id").is_some_and(|named| named.is_null() || named == *id)
                 }
+                // The only key that a drone may write holds its record, which is no number.
+                Action::Increment => false,
                 Action::Change => is_own,
                 // `drone:drone-1` is also the beginning of `drone:drone-10`.
                 Action::List => false,
@@ -111,5 +131,26 @@ pub(super) fn cost(principal: &Principal, key: &str, operations: usize) -> usize
         0
     } else {
         operations
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use service::auth::Identity;
+
+    use super::*;
+
+    #[test]
+    fn a_rejected_list_names_the_prefixes_that_the_sender_may_use() {
+        let detail = |roles: &[&str], prefix| {
+            let identity = Identity {
+                roles: roles.iter().map(|role| role.parse().unwrap()).collect(),
+                ..Identity::default()
+            };
+            check(&identity.into(), prefix, Action::List).unwrap_err().detail
+        };
+        let expected = r#"prefix: got ""; one that begins with "app:" or "web:" is expected"#;
+        assert!(detail(&["kv:app:", "kv:web:"], "").starts_with(expected));
+        assert!(detail(&["kv:"], "a").contains("reaches into auth:"));
     }
 }

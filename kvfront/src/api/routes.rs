@@ -6,8 +6,8 @@ use axum::http::Method;
 use axum::middleware::from_fn_with_state;
 use kv_api::schema::{Attempt, RequestId};
 use kv_api::{
-    BatchAnswer, ExportQuery, Item, PutAnswer, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RingStatus, ScanAnswer,
-    WatchChange, WatchGap,
+    BatchAnswer, ExportQuery, Item, LockChange, PutAnswer, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RingStatus,
+    ScanAnswer, WatchChange, WatchGap,
 };
 use service::Tasks;
 use service::auth::Right;
@@ -19,7 +19,8 @@ use service::traces::Tracer;
 
 use super::batch::{self, BATCH_BODY_MAX_BYTES};
 use super::state::Api;
-use super::{admin, explain, kv, lock, overload, ring_change, watch};
+use super::{admin, counter, explain, kv, lock, lock_status, overload, prefix, ring_change, watch};
+use crate::locks::MAX_LOCK_WAITERS;
 use crate::watch::MAX_WATCHERS;
 
 const DOCUMENT: &str = include_str!("../../../docs/kv-openapi.json");
@@ -52,7 +53,7 @@ pub(crate) fn routes(api: Api, tasks: Tasks, metrics: Metrics, tracer: Tracer, a
 }
 
 fn table(api: Api, access: &Access) -> Routes {
-    // A key may be named `cas` or `batch`, and an empty one gets its own error.
+    // A key may be named `cas`, `incr` or `batch`, and an empty one gets its own error.
     let special = |path| Routes::new().group("keys", one_key(path)).hidden();
     let unless_busy = from_fn_with_state(api.clone(), overload::refuse_batch_when_busy);
     let batch = Routes::new()
@@ -67,10 +68,15 @@ fn table(api: Api, access: &Access) -> Routes {
         .group("cluster", cluster())
         .merge(special("/kv/"))
         .merge(special("/kv/cas"))
+        .merge(special("/kv/incr"))
         .group("keys", keys())
+        .group("keys", [increment()])
+        .group("keys", by_prefix())
         .merge(batch)
         .group("keys", one_key(KEY_ROUTE))
         .group("locks", locks().map(with_request_id))
+        .group("locks", lock_reads())
+        .merge(Routes::new().group("locks", odd_lock_names()).hidden())
         .with_state(api)
         .merge(access.routes())
 }
@@ -103,8 +109,9 @@ fn keys() -> [Route<Api>; 4] {
         get("/kv", Right::Kv, kv::scan)
             .doc("scanKeys", "List keys and values in byte order")
             .response::<ScanAnswer>(200, "A page"),
-        get("/export", Right::Admin, kv::export)
+        get("/export", Right::Kv, kv::export)
             .doc("exportKeys", "List keys with their expiry and fence, for backups")
+            .description("Without a prefix, it needs the role `admin`.")
             .query::<ExportQuery>(),
         with_request_id(post("/kv/cas", Right::Kv, kv::cas))
             .doc("compareAndSwap", "Write a value if the current one is as expected")
@@ -120,6 +127,32 @@ fn keys() -> [Route<Api>; 4] {
     .map(|route| route.errors(&[422]))
 }
 
+fn increment() -> Route<Api> {
+    with_request_id(post("/kv/incr", Right::Kv, counter::incr))
+        .doc("incrementKey", "Add to an integer")
+        .description(
+            "An absent key counts as 0. 409 if the value is not a signed 64-bit integer without fraction or exponent, or if the result \
+             would not be one. With a `Request-Id`, a retry counts once and returns the original value.",
+        )
+        .returns(200, "The new value; or rejected by its fence, with `ok` false")
+        .errors(&[409, 422])
+}
+
+fn by_prefix() -> [Route<Api>; 2] {
+    let in_steps = "Not atomic. A request works for about 3 s at most; until it is `complete`, repeat it with `next` as `after`, and add up.";
+    let strict =
+        "Any other parameter, a body, a condition or a `Request-Id` gives 400. After an error, continue at its `next`.";
+    [
+        get("/count", Right::Kv, prefix::count)
+            .doc("countKeys", "Count the keys with a prefix")
+            .description(in_steps),
+        delete("/kv", Right::Kv, prefix::delete)
+            .doc("deletePrefix", "Delete the keys with a prefix")
+            .description(&format!("{in_steps} {strict}")),
+    ]
+    .map(|route| route.errors(&[422]))
+}
+
 fn run_batch() -> Route<Api> {
     post("/kv/batch", Right::Kv, batch::batch)
         .doc("runBatch", "Run many operations in one request")
@@ -128,9 +161,14 @@ fn run_batch() -> Route<Api> {
 }
 
 fn locks() -> [Route<Api>; 3] {
+    let waiting = format!(
+        "With `wait_sec`, the response comes when the lock is granted or the time is up. \
+         More than {MAX_LOCK_WAITERS} waiters at a time get 503."
+    );
     [
         post("/lock/acquire/{*key}", Right::Kv, lock::acquire)
             .doc("acquireLock", "Acquire a lock")
+            .description(&waiting)
             .returns(200, "Acquired; or held by somebody else, with `ok` false"),
         post("/lock/release/{*key}", Right::Kv, lock::release)
             .doc("releaseLock", "Release a lock")
@@ -139,6 +177,34 @@ fn locks() -> [Route<Api>; 3] {
             .doc("renewLock", "Extend a lock")
             .returns(200, "Renewed; or not held by that token, with `ok` false"),
     ]
+}
+
+fn lock_reads() -> [Route<Api>; 3] {
+    let events = "Server-Sent Events: `change` (`LockChange`), `position` (a heartbeat) and `gap` (`WatchGap`). \
+        The limit on watchers is shared with `/watch`.";
+    [
+        get("/lock/{*key}", Right::Kv, lock_status::show).doc("getLock", "Get the holder of a lock"),
+        get("/locks", Right::Kv, lock_status::list)
+            .doc("listLocks", "List the locks that are held, in byte order")
+            .errors(&[422]),
+        get("/locks/watch", Right::Kv, watch::watch_locks)
+            .doc("watchLocks", "Stream changes of locks")
+            .description(events)
+            .header::<String>("Last-Event-ID", "The same as `after`")
+            .content(200, "text/event-stream", "An endless stream of events")
+            .component::<LockChange>()
+            .errors(&[422]),
+    ]
+}
+
+/// A lock may be named `acquire/x`, and an empty name gets its own error.
+fn odd_lock_names() -> impl Iterator<Item = Route<Api>> {
+    let paths = lock_status::VERBS
+        .into_iter()
+        .map(|verb| format!("/lock/{verb}/{{*key}}"));
+    paths
+        .chain(["/lock/".to_owned()])
+        .map(|path| get(&path, Right::Kv, lock_status::show))
 }
 
 fn cluster() -> [Route<Api>; 6] {
@@ -183,7 +249,7 @@ mod tests {
     use std::sync::Arc;
 
     use api_common::ErrorBody;
-    use kv_api::{PreconditionFailure, QuorumFailure};
+    use kv_api::{DeletePrefixFailure, PreconditionFailure, QuorumFailure};
     use register::proposer::Consistency;
     use service::Shutdown;
     use service::http::openapi::testing::check;
@@ -191,6 +257,7 @@ mod tests {
 
     use super::*;
     use crate::engine::Engine;
+    use crate::locks::Waiters;
     use crate::ops::Ops;
     use crate::transport::tests::empty_node;
     use crate::upkeep::Upkeep;
@@ -204,6 +271,8 @@ mod tests {
         precondition: Option<PreconditionFailure>,
         #[serde(flatten)]
         quorum: Option<QuorumFailure>,
+        #[serde(flatten)]
+        progress: Option<DeletePrefixFailure>,
     }
 
     #[tokio::test]
@@ -235,7 +304,8 @@ mod tests {
             default_consistency: Consistency::Quorum,
             max_value_bytes: kv_api::MAX_VALUE_BYTES,
         });
-        let routes = table(Api { ops }, &Access::default());
+        let waiters = Waiters::new(Arc::clone(&ops), 1, &Metrics::new("kvfront"), Shutdown::new());
+        let routes = table(Api { ops, waiters }, &Access::default());
         let document = Document::derive::<ErrorBody<ErrorFields>>(&about, [routes.table()]);
         check(
             &document,

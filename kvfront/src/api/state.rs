@@ -9,6 +9,7 @@ use crate::answers::OpError;
 use crate::engine::Engine;
 use crate::front::Front;
 use crate::fronts::Fronts;
+use crate::locks::Waiters;
 use crate::ops::Ops;
 use crate::upkeep::Upkeep;
 
@@ -16,6 +17,7 @@ use crate::upkeep::Upkeep;
 #[derive(Debug, Clone)]
 pub(crate) struct Api {
     pub(crate) ops: Arc<Ops>,
+    pub(crate) waiters: Arc<Waiters>,
 }
 
 impl Api {

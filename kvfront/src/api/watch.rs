@@ -1,4 +1,4 @@
-//! `GET /watch`: changes as Server-Sent Events.
+//! `GET /watch` and `GET /locks/watch`: changes as Server-Sent Events.
 
 use std::str::FromStr;
 
@@ -14,6 +14,7 @@ use super::errors::not_started;
 use super::rights::{self, Action};
 use super::state::Api;
 use crate::engine::Engine;
+use crate::key_space::KeySpace;
 use crate::watch::{MAX_WATCHERS, ParsePositionError};
 
 /// What clients of event streams send when they come back.
@@ -29,7 +30,29 @@ pub(super) async fn watch(
     checks: Checks,
     _: NoBody,
 ) -> Result<Response, ApiError> {
-    rights::check(&principal, &query.prefix, Action::List)?;
+    stream(KeySpace::Data, &api, &principal, &headers, query, &checks).await
+}
+
+pub(super) async fn watch_locks(
+    State(api): State<Api>,
+    principal: Principal,
+    headers: HeaderMap,
+    Query(query): Query<WatchQuery>,
+    checks: Checks,
+    _: NoBody,
+) -> Result<Response, ApiError> {
+    stream(KeySpace::Locks, &api, &principal, &headers, query, &checks).await
+}
+
+async fn stream(
+    space: KeySpace,
+    api: &Api,
+    principal: &Principal,
+    headers: &HeaderMap,
+    query: WatchQuery,
+    checks: &Checks,
+) -> Result<Response, ApiError> {
+    rights::check(principal, &query.prefix, Action::List)?;
     checks.unconditional(Call::List)?;
     if query.prefix.len() > kv_api::MAX_KEY_BYTES {
         let detail = format!("prefix: at most {} bytes are allowed", kv_api::MAX_KEY_BYTES);
@@ -47,10 +70,10 @@ pub(super) async fn watch(
         Engine::Nodes { hub, .. } => {
             let position = position(field, after)?;
             hub.ready().await.map_err(|e| not_started(&e))?;
-            hub.watch(query.prefix, position).map(event_stream)
+            hub.watch(space.key(&query.prefix), position).map(event_stream)
         }
         Engine::Etcd(etcd) => etcd
-            .watch(query.prefix, position(field, after)?)
+            .watch(space, query.prefix, position(field, after)?)
             .await?
             .map(event_stream),
     };

@@ -1,7 +1,6 @@
 //! Many commands side by side, under one driver.
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use register::change::Command;
 use register::proposer::Outcome;
 use register::proposer::turns::goes_together;
 
@@ -77,7 +76,7 @@ impl Front {
     /// Starts a command, unless it has to wait for its turn.
     fn start(&self, command: KeyCommand) -> Started {
         let retry = retry_of(command.request, &self.clocks);
-        let turn = if command.command == Command::Get {
+        let turn = if command.command.is_read() {
             None
         } else {
             match self.turns.begin(&command.key, goes_together(&command.command, retry)) {

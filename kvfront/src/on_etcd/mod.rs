@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd::Cluster;
-use register::change::{Answer, Command};
+use register::change::Answer;
 use register::proposer::turns::Change;
-use register::proposer::{Limits, Outcome};
+use register::proposer::{Limits, Outcome, Retry};
 use service::metrics::Metrics;
 use service::{Shutdown, Tasks};
 use tokio::sync::Semaphore;
@@ -90,10 +90,16 @@ impl EtcdEngine {
     }
 
     /// Runs one command to its end. An error is a failure that a retry would meet again.
-    pub(crate) async fn run(&self, command: KeyCommand) -> Result<Outcome, OpError> {
+    pub(crate) fn run(&self, command: KeyCommand) -> impl Future<Output = Result<Outcome, OpError>> {
+        let retry = retry_of(command.request, &self.clocks);
+        self.run_as(command, retry)
+    }
+
+    /// Like [`Self::run`], with `retry` for a command that has no request.
+    pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<Outcome, OpError> {
         let started = Instant::now();
         self.metrics.op_started();
-        let ended = self.in_turn(&command, started + self.patience).await;
+        let ended = self.in_turn(&command, retry, started + self.patience).await;
         let permanent = ended.as_ref().err().and_then(permanent_error);
         let outcome = match ended {
             Ok(answer) => Outcome::Answered {
@@ -120,9 +126,8 @@ impl EtcdEngine {
     }
 
     /// Runs changes of one key one at a time. If they ran concurrently, all but one swap would fail in every round.
-    async fn in_turn(&self, command: &KeyCommand, deadline: Instant) -> Result<Answer, Failure> {
-        let retry = retry_of(command.request, &self.clocks);
-        let is_change = command.command != Command::Get;
+    async fn in_turn(&self, command: &KeyCommand, retry: Retry, deadline: Instant) -> Result<Answer, Failure> {
+        let is_change = !command.command.is_read();
         let not_started = |reason| Failure {
             cause: CellError::Refused(reason),
             may_take_effect: is_change && retry.may_be_repetition(),

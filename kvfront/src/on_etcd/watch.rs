@@ -9,13 +9,13 @@ use bytes::Bytes;
 use etcd::Backoff;
 use etcd::messages::{Header, NO_DELETES, WatchCreateRequest};
 use futures_util::Stream;
-use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::EtcdEngine;
 use crate::answers::OpError;
+use crate::key_space::KeySpace;
 use crate::scan::ScanRange;
-use crate::watch::{HEARTBEAT_EVERY, ParsePositionError, event, pipe};
+use crate::watch::{HEARTBEAT_EVERY, Listener, ParsePositionError, Sink};
 
 /// The shortest and the longest pause before a watch is opened again.
 const REOPEN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
@@ -61,6 +61,7 @@ impl EtcdEngine {
     /// The events of the keys that begin with `prefix`, after a position or from now on. `None` when too many watch already.
     pub(crate) async fn watch(
         self: &Arc<Self>,
+        space: KeySpace,
         prefix: String,
         after: Option<Position>,
     ) -> Result<Option<impl Stream<Item = Bytes> + use<>>, OpError> {
@@ -69,30 +70,34 @@ impl EtcdEngine {
             return Ok(None);
         };
         let now = self.position().await?;
-        let (engine, (pieces, events)) = (Arc::clone(self), pipe());
+        let (engine, (sink, events)) = (Arc::clone(self), Sink::client(Arc::clone(&self.metrics)));
         self.metrics.watch_opened();
         tokio::spawn(async move {
-            let range = ScanRange {
-                prefix,
-                after: None,
-                reverse: false,
-            };
-            let mut watcher = Watcher {
-                engine: &engine,
-                range,
-                position: after.unwrap_or(now),
-                pieces: &pieces,
-                backoff: Backoff::new(REOPEN_PAUSES.0, REOPEN_PAUSES.1),
-            };
+            let closed = sink.closed();
+            let mut watcher = Watcher::new(&engine, space, prefix, after.unwrap_or(now), sink);
             tokio::select! {
                 _ = watcher.run() => {}
-                () = pieces.closed() => {}
+                () = closed => {}
                 () = engine.stop.stopped() => {}
             }
             engine.metrics.watch_closed();
             drop(slot);
         });
         Ok(Some(events))
+    }
+
+    /// Reports all changes of a space from now on, until the future is dropped.
+    pub(crate) async fn listen(&self, space: KeySpace, listener: Arc<dyn Listener>) {
+        let now = loop {
+            match self.position().await {
+                Ok(now) => break now,
+                Err(_) => sleep(REOPEN_PAUSES.0).await,
+            }
+        };
+        listener.started();
+        Watcher::new(self, space, String::new(), now, Sink::Listener(listener))
+            .run()
+            .await
     }
 
     async fn position(&self) -> Result<Position, OpError> {
@@ -104,12 +109,29 @@ struct Watcher<'a> {
     engine: &'a EtcdEngine,
     range: ScanRange,
     position: Position,
-    pieces: &'a mpsc::Sender<Bytes>,
+    sink: Sink,
     /// Keeps the watchers from returning all at once when etcd does.
     backoff: Backoff,
 }
 
-impl Watcher<'_> {
+impl<'a> Watcher<'a> {
+    fn new(engine: &'a EtcdEngine, space: KeySpace, prefix: String, position: Position, sink: Sink) -> Self {
+        let range = ScanRange {
+            space,
+            prefix,
+            after: None,
+            reverse: false,
+        };
+        let backoff = Backoff::new(REOPEN_PAUSES.0, REOPEN_PAUSES.1);
+        Self {
+            engine,
+            range,
+            position,
+            sink,
+            backoff,
+        }
+    }
+
     /// Runs the watch, and reopens it after each error or gap.
     async fn run(&mut self) -> ! {
         let mut gap = None;
@@ -125,8 +147,8 @@ impl Watcher<'_> {
             }
             if let Some(reason) = gap {
                 self.position = now;
-                self.engine.metrics.watch_gap("forgotten");
-                self.send("gap", |text| event::gap(text, reason, &now)).await;
+                self.sink.gap("forgotten", reason, &now);
+                self.send().await;
             }
             gap = self
                 .follow()
@@ -177,25 +199,20 @@ impl Watcher<'_> {
                     return Ok("a key was written by another program");
                 };
                 self.position.revision = found.mod_revision;
-                self.send("change", |text| {
-                    event::change(text, &key, &state, false, &self.position)
-                })
-                .await;
+                self.sink.change(&key, &state, false, &self.position);
+                self.send().await;
             }
         }
     }
 
-    async fn send_position(&self) {
-        self.send("position", |text| event::position(text, &self.position))
-            .await;
+    async fn send_position(&mut self) {
+        self.sink.position(&self.position);
+        self.send().await;
     }
 
     /// Waits while the reader is slow. etcd then keeps the changes, until it is compacted.
-    async fn send(&self, kind: &'static str, write: impl FnOnce(&mut String)) {
-        let mut text = String::new();
-        write(&mut text);
-        self.engine.metrics.watch_event(kind);
+    async fn send(&mut self) {
         // The task ends when the reader has gone.
-        let _ = self.pieces.send(text.into()).await;
+        self.sink.send().await;
     }
 }

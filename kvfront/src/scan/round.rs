@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use register::Ballot;
 use register::hashing::PARTITIONS;
 use register::ring::Stage;
 use register::scan::{self, Partitions};
-use register::{Ballot, Key};
 use tokio::time::{Instant, timeout_at};
 
 use crate::answers::OpError;
 use crate::front::Front;
 use crate::fronts::Fronts;
+use crate::key_space::KeySpace;
 use crate::ring::Ring;
 use crate::transport::{ScanPage, why_not_voting};
 
@@ -28,6 +29,7 @@ const NEXT_DOCUMENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// What to scan.
 #[derive(Debug, Clone)]
 pub(crate) struct ScanRange {
+    pub(crate) space: KeySpace,
     /// Only names that start with this.
     pub(crate) prefix: String,
     /// Only names after this one (before it, in reverse).
@@ -171,7 +173,7 @@ async fn page(
     tell: Partitions,
     limit: usize,
 ) -> Result<ScanPage, String> {
-    let text = |name: &str| Key::data(name).as_text().to_owned();
+    let text = |name: &str| range.space.key(name).as_text().to_owned();
     let range = scan::ScanRange {
         prefix: text(&range.prefix),
         after: range.after.as_deref().map(text),

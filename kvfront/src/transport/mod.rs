@@ -9,7 +9,8 @@
 //! is answered: blind writes of one key that overtook each other would cost more than a second envelope gains.
 //!
 //! - `vetting`: checks of a new node.
-//! - `node`: what waits for a node and how it is posted; `lane`: envelopes; `calls`: everything else but `changes`, a node's feed.
+//! - `node`: what waits for a node and how it is posted; `lane`: envelopes; `calls`: everything else but the long polls,
+//!   `changes` for a node's feed and `expired` for its expired keys.
 //! - `queue`: the messages that wait for a node. `connection`: one HTTP connection. `health`: whether a node is suspected.
 //! - `pool`: the tasks of each node. `ring_call`: ring documents. `refusal`: what a node says when it does nothing.
 //! - `identity`: which of two URLs leads to the node of a name.
@@ -17,6 +18,7 @@
 mod calls;
 pub(crate) mod changes;
 mod connection;
+pub(crate) mod expired;
 mod health;
 mod identity;
 mod lane;

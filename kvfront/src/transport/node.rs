@@ -1,6 +1,6 @@
 //! One node: what waits for it, its health, and how a message is posted to it.
 
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -105,6 +105,8 @@ pub(super) struct Node {
     news: watch::Sender<()>,
     /// Requests per envelope: halved when a reply was too large to read, grown again by good replies.
     pub(super) batch_max: AtomicUsize,
+    /// Its last poll for expired keys has not failed.
+    pub(super) reports_expiry: AtomicBool,
     pub(super) calls: Semaphore,
     pub(super) upkeep_calls: Semaphore,
     pub(super) long_calls: Semaphore,
@@ -133,6 +135,7 @@ impl Node {
             confirmed: Mutex::default(),
             news,
             batch_max: AtomicUsize::new(ENVELOPE_MAX_REQUESTS),
+            reports_expiry: AtomicBool::new(true),
             calls: Semaphore::new(CALLS_PER_NODE),
             upkeep_calls: Semaphore::new(UPKEEP_CALLS_PER_NODE),
             long_calls: Semaphore::new(LONG_CALLS_PER_NODE),

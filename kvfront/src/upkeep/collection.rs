@@ -1,9 +1,9 @@
-//! Garbage collection: expired values, tombstones, and promises without a state leave the nodes.
+//! Garbage collection: tombstones, and promises without a state leave the nodes.
 //!
 //! Every `COLLECT_EVERY_SEC`, each node's list of such records is gone through, page by page, in bounded passes that go on where the last
 //! one ended.
 //!
-//! - An expired value is settled, which commits its tombstone.
+//! - An expired value is settled, which commits its tombstone, but only if its node does not report it to [`super::expiry`].
 //! - A tombstone is kept for `TOMBSTONE_KEEP_SEC`, so that operations under way learn what became of them. Then it goes through
 //!   [`Collect`], which needs every node of the key's list: while one is away, its keys' tombstones wait.
 //! - A mere promise is dropped by its node alone.
@@ -152,9 +152,10 @@ impl Collection {
             return Err("suspected to be away".to_owned());
         }
         for _ in 0..PAGES_PER_PASS {
+            let lists_values = !front.transport.reports_expiry(node);
             let list = List::Ended {
                 after_commit: *after_commit,
-                expired_at_ms: front.clocks.now_unix_ms(),
+                expired_at_ms: if lists_values { front.clocks.now_unix_ms() } else { 0 },
             };
             let page = front.transport.page(node, list, PAGE_RECORDS).await;
             let page = page.map_err(|error| error.reason)?;

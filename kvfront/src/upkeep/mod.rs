@@ -7,7 +7,8 @@
 //! | [`membership`] | `membership` | decide with the nodes who votes |
 //! | [`hints`] | `hint_flush` | move records that spares keep for a home back to it |
 //! | [`refill`] | `refill` | fill a node whose disk was lost |
-//! | [`collection`] | `collect` | drop tombstones, expired values and mere promises |
+//! | [`expiry`] | `expiry` | replace expired values with tombstones |
+//! | [`collection`] | `collect` | drop tombstones and mere promises |
 //! | [`repair`] | `repair` | compare replicas, and repair those that differ |
 //! | [`change`](crate::change) | `ring_change` | drive a change of the ring, and tidy after it |
 //!
@@ -15,6 +16,7 @@
 //! ring has one driver, to save work. Each worker works under one ring document, and is replaced with the next.
 
 mod collection;
+mod expiry;
 mod following;
 pub(crate) mod hints;
 pub(crate) mod maintenance;
@@ -35,6 +37,7 @@ use service::Tasks;
 
 use self::collection::Collection;
 pub(crate) use self::collection::CollectionCounts;
+use self::expiry::Expiry;
 use self::following::Following;
 use self::hints::HintFlush;
 use self::membership::Membership;
@@ -167,6 +170,7 @@ impl Upkeep {
             let refills = reports(&front).refills.clone();
             Refilling::new(front, refills, Arc::clone(&pace), beat)
         });
+        worker::start(tasks, fronts, MAX_SILENCE, Expiry::new);
         let (reports, every, keep) = (reports_of(), config.collect_every(), config.tombstone_keep());
         worker::start(tasks, fronts, every + MAX_SILENCE, move |front, beat| {
             let counts = reports(&front).collection.clone();

@@ -2,11 +2,32 @@
 
 use std::fmt::{Display, Write};
 
-use kv_api::{RawValue, Version, WatchChange, WatchGap};
-use register::{Key, State};
+use kv_api::{LockChange, RawValue, Version, WatchChange, WatchGap};
+use register::change::LockHolder;
+use register::{Ballot, Key, State};
 
-/// Adds a change to the text.
-pub(crate) fn change(out: &mut String, key: &Key, state: &State, conflated: bool, position: &impl Display) {
+use crate::key_space::last_change;
+
+/// The version by which watchers tell states apart. A renewal keeps a lock's own version, and is a change nevertheless.
+pub(super) fn version_of(key: &Key, state: &State) -> Ballot {
+    if key.is_data() {
+        state.version
+    } else {
+        last_change(state)
+    }
+}
+
+/// Adds a change to the text. The kind of key decides the form, so that no stream can carry a lock's token.
+pub(super) fn change(out: &mut String, key: &Key, state: &State, conflated: bool, position: &impl Display) {
+    if !key.is_data() {
+        let body = LockChange::new(
+            key.name(),
+            LockHolder::of(state).as_ref(),
+            version_of(key, state),
+            conflated,
+        );
+        return event(out, "change", &body, position);
+    }
     // Line breaks would end the event's line; in JSON they only stand between tokens.
     let text = state.value.as_deref().unwrap_or("null").replace(['\n', '\r'], " ");
     let body = WatchChange {
@@ -21,7 +42,7 @@ pub(crate) fn change(out: &mut String, key: &Key, state: &State, conflated: bool
 }
 
 /// Adds a notice that continuity is lost.
-pub(crate) fn gap(out: &mut String, reason: &str, position: &impl Display) {
+pub(super) fn gap(out: &mut String, reason: &str, position: &impl Display) {
     let body = WatchGap {
         reason: reason.to_owned(),
     };
@@ -29,7 +50,7 @@ pub(crate) fn gap(out: &mut String, reason: &str, position: &impl Display) {
 }
 
 /// Adds a sign of life that says where the watcher stands.
-pub(crate) fn position(out: &mut String, position: &impl Display) {
+pub(super) fn position(out: &mut String, position: &impl Display) {
     event(out, "position", &serde_json::Map::new(), position);
 }
 

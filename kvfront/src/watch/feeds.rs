@@ -15,6 +15,14 @@ use crate::front::Front;
 /// How long a new watcher waits to hear of all nodes.
 const FIRST_WORD_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The nodes that a new watcher waits to hear of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Awaited {
+    All,
+    /// It starts sooner, but may be shown a few changes from before its start.
+    Unsuspected,
+}
+
 /// One [`Tail`] for each node of one ring document, and what watchers need to read them.
 #[derive(Debug)]
 pub(super) struct Feeds {
@@ -58,11 +66,14 @@ impl Feeds {
     }
 
     /// Where the nodes are now.
-    pub(super) async fn here_and_now(&self) -> Position {
+    pub(super) async fn here_and_now(&self, awaited: Awaited) -> Position {
         let newest = self.front.clocks.tick();
         let mut moved = self.moved.subscribe();
+        let is_awaited = |node: usize| {
+            !self.ring.is_learner(node) && (awaited == Awaited::All || !self.front.transport.is_suspected(node))
+        };
         let all_known = async {
-            while (0..self.tails.len()).any(|node| !self.ring.is_learner(node) && self.tails[node].end().is_none()) {
+            while (0..self.tails.len()).any(|node| is_awaited(node) && self.tails[node].end().is_none()) {
                 if moved.changed().await.is_err() {
                     return;
                 }

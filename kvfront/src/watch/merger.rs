@@ -32,6 +32,7 @@ use register::{Ballot, HlcTime, Key};
 use self::crossing::Crossing;
 use self::feed::FeedProgress;
 use super::delivered::{Delivered, LastDelivery};
+use super::event::version_of;
 use super::open_key::{Acceptance, OpenKey, SeenVersion, Settle};
 use super::position::{Cursor, Position};
 use super::ring_view::RingView;
@@ -204,9 +205,9 @@ impl Merger {
         change: &Arc<AcceptedChange>,
         preference: &Arc<Preference>,
     ) {
-        let (key, version) = (&change.key, change.state.version);
+        let (key, version) = (&change.key, version_of(&change.key, &change.state));
         // A node outside the key's list proves nothing, but it may be the only one to show what an earlier list chose.
-        if !key.is_data() || self.last(key).is_some_and(|last| version <= last.version) {
+        if key.is_ring() || self.last(key).is_some_and(|last| version <= last.version) {
             return;
         }
         let due = now_ms + SETTLE_AFTER_MS;
@@ -363,7 +364,7 @@ impl Merger {
                 self.holds(now_ms, *node, &change, &preference);
             }
         }
-        let agreed = agreed(answers, &preference);
+        let agreed = agreed(key, answers, &preference);
         let Some(open_key) = self.open.get_mut(key) else { return };
         if let Some((agreed, ballot)) = agreed {
             if let Some(seen) = open_key.versions.get_mut(&agreed) {
@@ -530,10 +531,10 @@ impl Merger {
 }
 
 /// The newest version that a quorum of the answers holds under one ballot, and that ballot; zero when a quorum holds nothing.
-fn agreed(answers: &[(usize, Held)], preference: &Preference) -> Option<(Ballot, Ballot)> {
+fn agreed(key: &Key, answers: &[(usize, Held)], preference: &Preference) -> Option<(Ballot, Ballot)> {
     let holds = |node: usize, ballot: Ballot| answers.iter().any(|(of, held)| *of == node && held.accepted == ballot);
     let is_agreed = |held: &&Held| preference.is_quorum(|node| holds(node, held.accepted));
-    let version = |held: &Held| held.state.as_ref().map_or(Ballot::ZERO, |state| state.version);
+    let version = |held: &Held| held.state.as_ref().map_or(Ballot::ZERO, |state| version_of(key, state));
     let agreed = answers.iter().map(|(_, held)| held).filter(is_agreed);
     agreed.map(|held| (version(held), held.accepted)).max()
 }

@@ -4,19 +4,20 @@
 //! - `merger`: from what single nodes accepted to what was chosen; argues why nothing is missed and nothing goes backwards. `open_key`:
 //!   what is not decided yet of a key; `delivered`: what was delivered last.
 //! - `watcher`: one stream. It takes from the tails at the pace of its reader; a reader that is slower than the nodes remember gets a
-//!   gap instead of growing memory. `position`: where it stands. `event`: what goes out.
+//!   gap instead of growing memory. `position`: where it stands. `event`: what goes out. `sink`: where it goes.
 //!
 //! Each ring document has feeds of its own, and a `ring_view`. A watcher moves on to the next ones without breaking its stream.
 //!
 //! kvfront keeps nothing: a position names what the nodes have to show again.
 
 mod delivered;
-pub(crate) mod event;
+mod event;
 mod feeds;
 mod merger;
 mod open_key;
 mod position;
 mod ring_view;
+mod sink;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -27,34 +28,28 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use futures_util::stream::{self, Stream};
+use futures_util::stream::Stream;
+use register::Key;
 use service::{Heartbeat, Shutdown, Tasks};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
 use crate::front::NotStarted;
 use crate::fronts::Fronts;
-use feeds::Feeds;
+use feeds::{Awaited, Feeds};
 pub(crate) use position::{ParsePositionError, Position};
+pub(crate) use sink::{Listener, Sink};
 pub(crate) use watcher::HEARTBEAT_EVERY;
 use watcher::Watcher;
 
 /// Watchers at a time.
 pub(crate) const MAX_WATCHERS: usize = 64;
-/// Pieces of a stream that wait for their reader; each holds at most [`watcher::PIECE_BYTES`] and one event.
-const PIECES: usize = 2;
 /// How long the tails are kept after the last watcher has gone.
 const LINGER: Duration = Duration::from_secs(30);
 /// The interval between two checks for watchers.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// `/ready` turns to 503 when the loop has not looked for this long.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
-
-/// The way from a watcher's task to its reader.
-pub(crate) fn pipe() -> (mpsc::Sender<Bytes>, impl Stream<Item = Bytes> + Send) {
-    let (pieces, mut reader) = mpsc::channel(PIECES);
-    (pieces, stream::poll_fn(move |cx| reader.poll_recv(cx)))
-}
 
 /// Serves all watchers, and follows the nodes while there are any.
 #[derive(Debug)]
@@ -63,6 +58,8 @@ pub(crate) struct Hub {
     /// Under the newest ring document.
     feeds: watch::Sender<Arc<Feeds>>,
     slots: Arc<Semaphore>,
+    /// Each listener holds a clone.
+    listeners: Arc<()>,
     /// Changes when somebody begins to watch.
     wanted: watch::Sender<()>,
 }
@@ -74,6 +71,7 @@ impl Hub {
             feeds: watch::Sender::new(Arc::new(Feeds::new(fronts.current()))),
             fronts,
             slots: Arc::new(Semaphore::new(MAX_WATCHERS)),
+            listeners: Arc::default(),
             wanted: watch::Sender::new(()),
         });
         let shared = Arc::clone(&hub);
@@ -95,7 +93,7 @@ impl Hub {
     /// A stream of events about keys that start with `prefix`, from `position` on, or from now on. None when too many watch already.
     pub(crate) fn watch(
         self: &Arc<Self>,
-        prefix: String,
+        prefix: Key,
         position: Option<Position>,
     ) -> Option<impl Stream<Item = Bytes> + Send + use<>> {
         let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
@@ -103,28 +101,37 @@ impl Hub {
             return None;
         };
         self.wanted.send_replace(());
-        let (pieces, events) = pipe();
-        tokio::spawn(Arc::clone(self).serve(prefix, position, pieces, slot).boxed());
+        let (sink, events) = Sink::client(Arc::clone(&self.feeds().front.metrics));
+        tokio::spawn(Arc::clone(self).serve(prefix, position, sink, slot).boxed());
         Some(events)
     }
 
-    async fn serve(
-        self: Arc<Self>,
-        prefix: String,
-        position: Option<Position>,
-        pieces: mpsc::Sender<Bytes>,
-        slot: OwnedSemaphorePermit,
-    ) {
+    async fn serve(self: Arc<Self>, prefix: Key, position: Option<Position>, sink: Sink, slot: OwnedSemaphorePermit) {
         self.feeds().front.metrics.watch_opened();
         let position = match position {
             Some(position) => position,
-            None => self.here_and_now().await,
+            None => self.here_and_now(Awaited::All).await,
         };
-        Watcher::new(self.feeds.subscribe(), prefix, &position, pieces)
+        Watcher::new(self.feeds.subscribe(), prefix, &position, sink)
             .run()
             .await;
         self.feeds().front.metrics.watch_closed();
         drop(slot);
+    }
+
+    /// Reports the changes of keys that start with `prefix` from now on, until the future is dropped or the service stops.
+    pub(crate) async fn listen(&self, prefix: Key, listener: Arc<dyn Listener>) {
+        let _listening = Arc::clone(&self.listeners);
+        self.wanted.send_replace(());
+        let position = self.here_and_now(Awaited::Unsuspected).await;
+        listener.started();
+        Watcher::new(self.feeds.subscribe(), prefix, &position, Sink::Listener(listener))
+            .run()
+            .await;
+    }
+
+    fn is_watched(&self) -> bool {
+        self.slots.available_permits() < MAX_WATCHERS || Arc::strong_count(&self.listeners) > 1
     }
 
     fn feeds(&self) -> Arc<Feeds> {
@@ -132,12 +139,12 @@ impl Hub {
     }
 
     /// Where the nodes of the newest ring document are now.
-    async fn here_and_now(&self) -> Position {
+    async fn here_and_now(&self, awaited: Awaited) -> Position {
         let mut newest = self.feeds.subscribe();
         loop {
             let feeds = Arc::clone(&newest.borrow_and_update());
             tokio::select! {
-                position = feeds.here_and_now() => return position,
+                position = feeds.here_and_now(awaited) => return position,
                 Ok(()) = newest.changed() => {}
             }
         }
@@ -163,7 +170,7 @@ impl Hub {
         let mut wanted = self.wanted.subscribe();
         loop {
             beat.ok();
-            if self.slots.available_permits() < MAX_WATCHERS {
+            if self.is_watched() {
                 let tails_stop = stop.child();
                 tokio::join!(feeds.follow(&tails_stop), async {
                     self.until_nobody_watches(beat, stop).await;
@@ -182,7 +189,7 @@ impl Hub {
         let mut last_seen = Instant::now();
         while last_seen.elapsed() < LINGER {
             beat.ok();
-            if self.slots.available_permits() < MAX_WATCHERS {
+            if self.is_watched() {
                 last_seen = Instant::now();
             }
             if !stop.sleep(LOOK_EVERY).await {

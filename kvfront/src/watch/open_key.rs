@@ -165,8 +165,8 @@ impl OpenKey {
         }
         let lineage = &seen.change.state.lineage;
         last.is_some_and(|last| {
-            let unseen = |(made, _): &(Ballot, _)| last < *made && *made < version;
-            lineage.since <= last && !lineage.changes.iter().any(unseen)
+            let unseen = |(made, _): (Ballot, _)| last < made && made < version;
+            lineage.since <= last && !lineage.remembered().any(unseen)
         })
     }
 }

@@ -120,7 +120,7 @@ impl Tail {
                 let pause = match client.ask(&front.transport, node, range).await {
                     Ok(reply) if reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
                     Ok(reply) => {
-                        let came_early = reply.changes.is_empty() && !reply.lost && asked.elapsed() < POLL_WAIT / 2;
+                        let came_early = reply.changes.is_empty() && !reply.lost && asked.elapsed() < range.wait / 2;
                         self.append(reply, asked);
                         moved.send_replace(());
                         if came_early {

@@ -3,25 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::message::{AcceptedChange, ChangesReply, Held, List, PageReply};
 use register::proposer::Outcome;
 use register::{HlcTime, Key, Standing};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
-use super::event;
 use super::feeds::Feeds;
 use super::merger::Merger;
 use super::position::{Cursor, Position};
+use super::sink::Sink;
 use super::tail::{RANGE_LIMIT, TailRead, is_whole};
 use crate::front::{Front, KeyCommand};
 use crate::transport::changes::{ChangesClient, FeedRange};
 
-/// Bytes of events after which a piece is sent; one event may be longer.
-pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// Something is sent at least this often, so that both sides know that the other is there, and where to resume.
 pub(crate) const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
 /// Keys that one watcher settles at a time.
@@ -104,7 +102,8 @@ pub(super) struct Watcher {
     newest: watch::Receiver<Arc<Feeds>>,
     /// When it began to take from `feeds`.
     entered: Instant,
-    prefix: String,
+    /// What the watched keys begin with, their space included.
+    prefix: Key,
     merger: Merger,
     sources: Vec<Source>,
     jobs: FuturesUnordered<BoxFuture<'static, JobResult>>,
@@ -112,21 +111,12 @@ pub(super) struct Watcher {
     /// When a node with a new incarnation is listed to fill a hole, records accepted before this time are ignored.
     since: HlcTime,
     moved: watch::Receiver<()>,
-    pieces: mpsc::Sender<Bytes>,
-    /// Events not sent yet.
-    text: String,
+    sink: Sink,
     last_sent: Instant,
-    /// A piece waits for a slow reader.
-    waits: bool,
 }
 
 impl Watcher {
-    pub(super) fn new(
-        mut newest: watch::Receiver<Arc<Feeds>>,
-        prefix: String,
-        position: &Position,
-        pieces: mpsc::Sender<Bytes>,
-    ) -> Self {
+    pub(super) fn new(mut newest: watch::Receiver<Arc<Feeds>>, prefix: Key, position: &Position, sink: Sink) -> Self {
         let feeds = Arc::clone(&newest.borrow_and_update());
         let nodes = feeds.tails.len();
         Self {
@@ -139,10 +129,8 @@ impl Watcher {
             settling: 0,
             since: position.newest,
             moved: feeds.moved.subscribe(),
-            pieces,
-            text: String::new(),
+            sink,
             last_sent: Instant::now(),
-            waits: false,
             feeds,
         }
     }
@@ -150,13 +138,13 @@ impl Watcher {
     /// Sends events until the reader or the service has gone.
     pub(super) async fn run(mut self) {
         let stop = self.feeds.stop.clone();
-        let pieces = self.pieces.clone();
+        let closed = self.sink.closed();
         tokio::select! {
             () = stop.stopped() => return,
-            () = pieces.closed() => {}
+            () = closed => {}
             () = self.go_on() => {}
         }
-        if self.waits {
+        if self.sink.is_stuck() {
             self.feeds.front.metrics.watcher_dropped();
         }
     }
@@ -191,7 +179,9 @@ impl Watcher {
             if self.last_sent.elapsed() >= HEARTBEAT_EVERY && !self.send_position().await {
                 return;
             }
-            if !more {
+            if more {
+                yield_now().await;
+            } else {
                 self.wait().await;
             }
         }
@@ -239,39 +229,29 @@ impl Watcher {
     /// Delivers what can be delivered now; false when the reader has gone.
     async fn deliver(&mut self) -> bool {
         while let Some(delivery) = self.merger.next(self.now_ms()) {
-            event::change(
-                &mut self.text,
-                &delivery.change.key,
-                &delivery.change.state,
-                delivery.conflated,
-                &self.merger.position(),
-            );
-            self.feeds.front.metrics.watch_event("change");
-            if self.text.len() >= PIECE_BYTES && !self.send().await {
-                return false;
+            let AcceptedChange { key, state, .. } = &*delivery.change;
+            self.sink
+                .change(key, state, delivery.conflated, &self.merger.position());
+            if self.sink.is_full() {
+                if !self.send().await {
+                    return false;
+                }
+                // Otherwise a burst, such as a mass expiry, keeps clients' requests from this thread until all of it is sent.
+                yield_now().await;
             }
         }
-        self.text.is_empty() || self.send().await
+        !self.sink.has_events() || self.send().await
     }
 
     /// Sends a sign of life.
     async fn send_position(&mut self) -> bool {
-        event::position(&mut self.text, &self.merger.position());
-        self.feeds.front.metrics.watch_event("position");
+        self.sink.position(&self.merger.position());
         self.send().await
     }
 
-    /// Sends the events so far; waits while the reader is slow. False when it has gone.
     async fn send(&mut self) -> bool {
         self.last_sent = Instant::now();
-        self.waits = self.pieces.capacity() == 0;
-        if self.waits {
-            self.feeds.front.metrics.watch_waits();
-        }
-        let piece = Bytes::from(std::mem::take(&mut self.text));
-        let sent = self.pieces.send(piece).await.is_ok();
-        self.waits &= !sent;
-        sent
+        self.sink.send().await
     }
 
     /// Takes in what a node's tail has; true when there is more.
@@ -395,7 +375,7 @@ impl Watcher {
     /// Fills a hole by listing the node's records. Otherwise this hole and one in another feed could together hide a change.
     fn list(&mut self, node: usize, after: Option<String>, pause: Duration) {
         let front = Arc::clone(&self.feeds.front);
-        let prefix = Key::data(&self.prefix).as_text().to_owned();
+        let prefix = self.prefix.as_text().to_owned();
         let hole = self.sources[node].hole;
         self.jobs.push(Box::pin(async move {
             tokio::time::sleep(pause).await;
@@ -483,13 +463,11 @@ impl Watcher {
             source.hole += 1;
         }
         self.merger.break_off(&cursors);
-        event::gap(&mut self.text, gap.reason(), &self.merger.position());
-        self.feeds.front.metrics.watch_event("gap");
-        self.feeds.front.metrics.watch_gap(gap.cause());
+        self.sink.gap(gap.cause(), gap.reason(), &self.merger.position());
     }
 
     fn is_watched(&self, key: &Key) -> bool {
-        key.is_data() && key.name().starts_with(&self.prefix)
+        key.as_text().starts_with(self.prefix.as_text())
     }
 
     fn now_ms(&self) -> u64 {

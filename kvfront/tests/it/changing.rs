@@ -7,6 +7,7 @@ use register::Key;
 use serde_json::{Value, json};
 
 use self::rig::{CRAWL, FAST, KEYS, Rig, SLOW};
+use crate::prefixes;
 use crate::support::{metric, until};
 
 fn waits_for(status: &Value, node: &str) -> bool {
@@ -42,6 +43,25 @@ async fn two_nodes_join_under_writes_and_leave_again() {
         rig.stores[store].lose_disk();
     }
     rig.ends("completed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prefixes_are_counted_and_deleted_while_keys_are_copied() {
+    let mut rig = Rig::start(3, 2, 4, CRAWL).await;
+    rig.begin(&[1, 2, 3], 2).await;
+    rig.copied(1).await;
+    for prefix in ["k1", "k2", "k3", "k4"] {
+        let values = rig.expected.iter_mut().filter(|(key, _)| key.starts_with(prefix));
+        let keys = values.filter_map(|(_, value)| value.take()).count() as u64;
+        assert_eq!(prefixes::count(rig.client(), prefix).await, keys);
+        prefixes::delete(rig.client(), prefix).await.assert_is(keys);
+        if prefix == "k1" {
+            rig.set_pace(FAST).await;
+        }
+    }
+    rig.ends("completed").await;
+    let left = rig.expected.values().flatten().count() as u64;
+    assert_eq!(prefixes::count(rig.client(), "k").await, left);
 }
 
 #[tokio::test(flavor = "multi_thread")]

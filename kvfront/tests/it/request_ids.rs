@@ -6,16 +6,22 @@ use serde_json::{Value, json};
 use crate::stand_in::{Mood, StandIn};
 use crate::support::{Answer, Client, Cluster, eventually};
 
-fn now_ms() -> u64 {
+pub(crate) fn now_ms() -> u64 {
     (service::clock::system_clock())()
 }
 
-fn name() -> RequestName {
+pub(crate) fn name() -> RequestName {
     RequestName::new(now_ms(), rand::random())
 }
 
 /// Sends one attempt.
-async fn attempt(client: &Client, call: (&str, &str), body: &Value, name: &str, attempt: Option<u32>) -> Answer {
+pub(crate) async fn attempt(
+    client: &Client,
+    call: (&str, &str),
+    body: &Value,
+    name: &str,
+    attempt: Option<u32>,
+) -> Answer {
     let (method, path) = call;
     let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
     let mut request = reqwest::Client::new()

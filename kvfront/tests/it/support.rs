@@ -515,7 +515,7 @@ impl Cluster {
         }
     }
 
-    async fn stores(nodes: usize) -> (Vec<Store>, tempfile::TempDir) {
+    pub(crate) async fn stores(nodes: usize) -> (Vec<Store>, tempfile::TempDir) {
         let dir = tempfile::tempdir().unwrap();
         let mut stores = Vec::new();
         for node in 0..nodes {

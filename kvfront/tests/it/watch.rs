@@ -26,7 +26,11 @@ pub(crate) struct Events {
 
 impl Events {
     pub(crate) async fn open(client: &Client, query: &str) -> Self {
-        let answer = reqwest::get(format!("{}/watch?{query}", client.base)).await.unwrap();
+        Self::at(client, &format!("/watch?{query}")).await
+    }
+
+    pub(crate) async fn at(client: &Client, path: &str) -> Self {
+        let answer = reqwest::get(format!("{}{path}", client.base)).await.unwrap();
         assert_eq!(answer.status(), 200, "{:?}", answer.text().await);
         assert_eq!(answer.headers()["content-type"], "text/event-stream");
         assert_eq!(answer.headers()["x-accel-buffering"], "no");
@@ -45,6 +49,10 @@ impl Events {
     }
 
     pub(crate) async fn next(&mut self) -> Event {
+        self.next_or_end().await.expect("the stream goes on")
+    }
+
+    async fn next_or_end(&mut self) -> Option<Event> {
         loop {
             if let Some((event, rest)) = self.text.split_once("\n\n") {
                 let (event, rest) = (event.to_owned(), rest.to_owned());
@@ -53,14 +61,14 @@ impl Events {
                     let mut lines = event.lines().filter_map(|line| line.strip_prefix(name));
                     lines.next().unwrap_or_default().to_owned()
                 };
-                return Event {
+                return Some(Event {
                     id: field("id: "),
                     kind: field("event: "),
                     data: serde_json::from_str(&field("data: ")).unwrap(),
-                };
+                });
             }
             let piece = timeout(DEADLINE, self.answer.chunk()).await.expect("an event in time");
-            let piece = piece.unwrap().expect("the stream goes on");
+            let piece = piece.ok()??;
             self.text.push_str(std::str::from_utf8(&piece).unwrap());
         }
     }
@@ -257,21 +265,28 @@ async fn when_all_nodes_have_forgotten_the_newest_is_told_or_a_gap() {
 async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
     let cluster = Cluster::start().await;
     let client = &cluster.client;
-    let (mut events, _) = Events::from_now(client, "").await;
+    let (mut events, mut last) = Events::from_now(client, "").await;
     let (never_read, _) = Events::from_now(client, "").await;
     // Nodes remember 32 MiB; sockets take some.
     let large = "x".repeat(1_000_000);
     for n in 0..64 {
         client.put("large", json!(format!("{n}{large}"))).await;
     }
-    let mut changes = 0;
+    let (mut changes, mut cut_off) = (0, 0);
     let gap = loop {
-        let event = events.next().await;
+        let Some(event) = events.next_or_end().await else {
+            // On a busy machine, the puts outlast the 30 s for which a reader may take nothing.
+            cut_off += 1;
+            assert_eq!(cut_off, 1, "a reader that reads was cut off");
+            events = Events::open(client, &format!("after={}", last.id)).await;
+            continue;
+        };
         match event.kind.as_str() {
             "change" => changes += 1,
             "gap" => break event,
             _ => {}
         }
+        last = event;
     };
     assert!(changes < 64, "{changes}");
     // The nodes' memory has its limit, and so has that of kvfront for what is undecided: which of them is met first is a matter of timing.
@@ -296,18 +311,19 @@ async fn a_reader_that_is_slower_than_the_nodes_remember_gets_a_gap() {
     let mut resumed = Events::open(client, &format!("after={last_gap}")).await;
     resumed.until(&json!("the gap")).await;
 
-    let (gaps, told) = (
-        metric(client, "watch_gaps_total").await,
-        metric(client, "watch_events_total{kind=\"gap\"}").await,
-    );
-    assert!(gaps > 0 && gaps == told, "{gaps} gaps by cause, {told} by kind");
+    // The resumed watcher may get another gap between the two reads.
+    until("gaps by cause and by kind agree", async || {
+        let gaps = metric(client, "watch_gaps_total").await;
+        gaps > 0 && gaps == metric(client, "watch_events_total{kind=\"gap\"}").await
+    })
+    .await;
     assert!(
         metric(client, "watch_waits_total").await > 0,
         "nobody waited for the reader"
     );
     drop(never_read);
     until("the reader that left without reading is counted", async || {
-        metric(client, "watchers_dropped_total").await == 1
+        metric(client, "watchers_dropped_total").await == 1 + cut_off
     })
     .await;
 }

@@ -143,6 +143,11 @@ async fn run(node: &Node, op: Operation) -> OpResult {
         Operation::Get(key) => ops::get(node, &key).await.map(Body::Item),
         Operation::Put(key, body) => ops::put(node, &key, body, None).await.map(Body::Put),
         Operation::Cas(body) => ops::cas(node, body).await.map(Body::Cas),
+        // A retry would count again, because a node's own API has no request ids.
+        Operation::Incr(_) => Err(ApiError::invalid(
+            "op: got \"incr\", which a kvstore's own API does not have; send it to kvfront",
+        )
+        .with("field", "op")),
         Operation::Delete(key, query) => ops::delete(node, &key, &query, None).await.map(Body::Cas),
         Operation::Lock(name, query) => {
             let answer = ops::acquire(node, &name, query.ttl_sec, query.owner.as_deref()).await;

@@ -57,6 +57,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> ShortCuts 
         .post("/internal/ring", Right::Replicate, internal::ring)
         .post("/internal/hashes", Right::Replicate, internal::hashes)
         .post("/internal/changes", Right::Replicate, internal::changes)
+        .post("/internal/expired", Right::Replicate, internal::expired)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_QUESTION_BYTES)));
     let batch = key_routes("/kv/batch")
         .post("/kv/batch", Right::Admin, batch::batch)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use kv_api::{
-    AcquireQuery, CasAnswer, CasRequest, DeleteQuery, Item, LockAnswer, OkAnswer, PutAnswer, PutBody, ReleaseQuery,
-    RenewQuery, ScanAnswer, ScanQuery,
+    CasAnswer, CasRequest, DeleteQuery, Item, LockAnswer, OkAnswer, PutAnswer, PutBody, ReleaseQuery, RenewQuery,
+    ScanAnswer, ScanQuery, WaitingAcquireQuery,
 };
 use kv_http::{Call, CheckedJson, Checks, NoBody, QueryOrBody};
 use service::http::{ApiError, Json, Query};
@@ -107,9 +107,14 @@ pub(super) async fn acquire(
     State(node): SharedNode,
     InPath(key): InPath,
     NodeChecks(checks): NodeChecks,
-    QueryOrBody(query): QueryOrBody<AcquireQuery>,
+    QueryOrBody(query): QueryOrBody<WaitingAcquireQuery>,
 ) -> Answer<LockAnswer> {
     checks.unconditional(Call::Acquire)?;
+    if let Some(wait_sec) = query.wait_sec.filter(|wait_sec| *wait_sec != 0.0) {
+        let detail =
+            format!("wait_sec: got {wait_sec}, but a kvstore does not wait for locks; send the request to kvfront");
+        return Err(ApiError::invalid(detail).with("field", "wait_sec"));
+    }
     ops::acquire(&node, &key, query.ttl_sec, query.owner.as_deref())
         .await
         .map(Json)

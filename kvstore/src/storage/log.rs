@@ -15,7 +15,7 @@
 //! - **After a restart** [`replay`] reads the log from `log_start` to its end and writes the last record of each key into the heap. Some of
 //!   them may be there already. That does no harm: what the heap has is the same or older.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -335,12 +335,19 @@ impl UnappliedRecord {
             generation: 0,
         }
     }
+
+    /// Its entry in [`Unapplied::expiring`], if its value expires.
+    fn expiry(&self, key: &Key) -> Option<(u64, Arc<str>)> {
+        let at_ms = rows::ends_at_ms(&self.stored.as_ref()?.record)?;
+        Some((at_ms, key.as_text().into()))
+    }
 }
 
 /// The last record of each key in the log. These and the heap together are the node's state.
 #[derive(Debug, Clone)]
 pub(crate) struct Unapplied {
     records: BTreeMap<Key, UnappliedRecord>,
+    expiring: BTreeSet<(u64, Arc<str>)>,
     /// The node's row at the last commit.
     pub(crate) node: NodeRow,
     /// The number of the current generation.
@@ -356,6 +363,7 @@ impl Unapplied {
     pub(crate) fn none(node: NodeRow) -> Self {
         Self {
             records: BTreeMap::new(),
+            expiring: BTreeSet::new(),
             node,
             generation: 1,
             left: 0,
@@ -366,6 +374,11 @@ impl Unapplied {
     /// The records, in key order.
     pub(crate) fn records(&self) -> &BTreeMap<Key, UnappliedRecord> {
         &self.records
+    }
+
+    /// The expiry and key text of the records whose values expire.
+    pub(crate) fn expiring(&self) -> &BTreeSet<(u64, Arc<str>)> {
+        &self.expiring
     }
 
     /// The records from this key text on, in key order.
@@ -420,7 +433,9 @@ impl Unapplied {
     ) {
         self.node = node;
         for (key, _) in share {
-            self.records.remove(key);
+            if let Some(expiry) = self.records.remove(key).and_then(|applied| applied.expiry(key)) {
+                self.expiring.remove(&expiry);
+            }
         }
         self.left -= share.len();
         if let Some((key, _)) = share.last() {
@@ -431,6 +446,10 @@ impl Unapplied {
             self.left -= usize::from(before.is_some_and(|before| before.generation < self.generation));
             let mut later = UnappliedRecord::over(before, stored, was);
             later.generation = self.generation + u64::from(begins);
+            if let Some(expiry) = before.and_then(|before| before.expiry(&key)) {
+                self.expiring.remove(&expiry);
+            }
+            self.expiring.extend(later.expiry(&key));
             self.records.insert(key, later);
         }
         if begins {

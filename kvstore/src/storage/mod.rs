@@ -20,13 +20,14 @@
 //!   SQLite's own log short.
 //! - `view`: the committed state that readers see. `cache`: the LRU cache. `reader`: reads that may wait for the disk. `pages`: lists.
 //! - `placement`: the node's ring document. `adoption`: taking a newer one. `sweep`: dropping the records of stale partitions.
-//! - `tree`: the hash tree. `feed`: recent changes.
+//! - `tree`: the hash tree. `feed`: recent changes. `expiry`: the values that have expired.
 
 mod adoption;
 mod batch;
 mod cache;
 mod checkpoint;
 mod error;
+mod expiry;
 mod feed;
 mod health;
 mod heap;
@@ -69,6 +70,7 @@ use tokio::time::timeout;
 
 pub use cache::CacheLimits;
 pub use error::{RingError, StoreError};
+pub use expiry::ExpiredQuery;
 pub use feed::FeedPage;
 pub use health::Trouble;
 pub use metrics::StoreMetrics;
@@ -81,6 +83,7 @@ pub use view::Progress;
 
 use crate::clock::NodeClock;
 use checkpoint::Checkpoints;
+use expiry::Expiries;
 use feed::Feed;
 use health::Health;
 use heap::{Fingerprints, LiveRecords};
@@ -134,6 +137,7 @@ pub struct Store {
     view: Arc<View>,
     tree: Arc<SharedTree>,
     feed: Arc<Feed>,
+    expiries: Arc<Expiries>,
     readers: Readers,
     clock: NodeClock,
     metrics: StoreMetrics,
@@ -168,6 +172,7 @@ impl Store {
         ));
         let tree = Arc::new(SharedTree::new(found.tree));
         let feed = Arc::new(Feed::new(node.incarnation, node.commit));
+        let expiries = Arc::new(Expiries::new());
         let clock = NodeClock::new(node.incarnation, options.max_clock_skew_ms, node.clock, options.wall);
         let ahead_ms = node.clock.unix_ms().saturating_sub(clock.now_unix_ms());
         if ahead_ms > options.max_clock_skew_ms {
@@ -195,6 +200,7 @@ impl Store {
             view: Arc::clone(&view),
             tree: Arc::clone(&tree),
             feed: Arc::clone(&feed),
+            expiries: Arc::clone(&expiries),
             clock: clock.clone(),
             metrics: options.metrics.clone(),
             health: Arc::clone(&health),
@@ -214,6 +220,7 @@ impl Store {
             view,
             tree,
             feed,
+            expiries,
             readers,
             clock,
             metrics: options.metrics,

@@ -314,7 +314,7 @@ fn recognise(
     match (application, tables) {
         (0, 0) => Ok(Content::Nothing),
         (APPLICATION_ID, 1..) if version == SCHEMA_VERSION => Ok(Content::CurrentSchema),
-        (APPLICATION_ID, 1..) if version == OLDEST_VERSION => Ok(Content::OldSchema),
+        (APPLICATION_ID, 1..) if (OLDEST_VERSION..SCHEMA_VERSION).contains(&version) => Ok(Content::OldSchema),
         (APPLICATION_ID, 1..) => Err(OpenError::OtherSchema {
             path: path.to_owned(),
             found: version,

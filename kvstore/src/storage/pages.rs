@@ -107,9 +107,16 @@ fn key_range_sql(keys: &KeyRange<'_>) -> &'static str {
 /// Hints in commit order.
 pub(crate) const HINTS_SQL: &str =
     "SELECT key, hint_commit, NULL FROM keys WHERE hint_commit > ?1 ORDER BY hint_commit";
-/// Records that have ended or will end, with their end, in commit order.
-pub(crate) const ENDED_SQL: &str =
-    "SELECT key, ended_commit, ends_at_ms FROM keys WHERE ended_commit > ?1 ORDER BY ended_commit";
+/// Records without a value, and the first `?3` values that have expired by `?2`, in commit order. Only the latter need sorting, and there
+/// are few unless many expire at once.
+pub(crate) const ENDED_SQL: &str = "
+    SELECT key, ended_commit, ends_at_ms FROM keys WHERE ended_commit > ?1 AND ends_at_ms IS NULL
+    UNION ALL
+    SELECT * FROM (
+        SELECT key, ended_commit, ends_at_ms FROM keys INDEXED BY expiring
+        WHERE ends_at_ms <= ?2 AND ended_commit > ?1 ORDER BY ended_commit LIMIT ?3
+    )
+    ORDER BY ended_commit";
 
 /// A consistent snapshot of all records.
 pub(crate) struct RecordSnapshot<'a> {
@@ -170,8 +177,18 @@ impl<'a> RecordSnapshot<'a> {
         }))
     }
 
+    /// The connection, with its open read transaction.
+    pub(super) fn connection(&self) -> &Connection {
+        self.keys
+    }
+
+    /// The records whose rows in table `keys` may be missing or out of date.
+    pub(super) fn unapplied(&self) -> &Unapplied {
+        &self.unapplied
+    }
+
     /// Whether a key belongs to a partition whose records count.
-    fn is_in_partition(&self, key: &str) -> bool {
+    pub(super) fn is_in_partition(&self, key: &str) -> bool {
         !key.starts_with(Key::RING) && !self.placement.is_stale(key)
     }
 
@@ -613,10 +630,16 @@ impl Walk {
             Ok(ControlFlow::Continue(()))
         };
         let end = match &before {
-            Self::Ended { after_commit, .. } => {
+            Self::Ended {
+                after_commit,
+                expired_at_ms,
+            } => {
                 let later = snapshot.later_after(*after_commit, |stored| rows::may_end(&stored.record));
-                let after_commit = [after_commit.cast_signed()];
-                snapshot.list((ENDED_SQL, after_commit), (later, Order::Commit), pick, collect)?
+                // More than a step can visit, even if the commit log replaces some of them.
+                let values =
+                    i64::try_from(MAX_VISITED_KEYS + snapshot.unapplied.records().len() + 1).unwrap_or(i64::MAX);
+                let bounds = [after_commit.cast_signed(), rows::signed_ms(*expired_at_ms), values];
+                snapshot.list((ENDED_SQL, bounds), (later, Order::Commit), pick, collect)?
             }
             Self::Leaves { after, .. } => snapshot.list_keys(&KeyRange::new("", Some(after), false), pick, collect)?,
         };

@@ -133,7 +133,7 @@ impl Readers {
     }
 
     /// Runs `read` on a consistent snapshot of all records.
-    async fn run_on_snapshot<T, F>(&self, view: &Arc<View>, read: F) -> Result<T, StoreError>
+    pub(super) async fn run_on_snapshot<T, F>(&self, view: &Arc<View>, read: F) -> Result<T, StoreError>
     where
         T: Send + 'static,
         F: Fn(&RecordSnapshot<'_>) -> Result<T, HeapError> + Send + 'static,

@@ -156,8 +156,9 @@ impl Store {
         }
     }
 
-    /// Ends all waits for changes, because the node is stopping.
+    /// Ends all waits for changes and expiries, because the node is stopping.
     pub fn end_waits(&self) {
         self.feed.end_waits();
+        self.expiries.end_waits();
     }
 }

@@ -1,7 +1,8 @@
 //! The rows of table `keys`. SQLite finds keys there in key order, and some of them also in commit order.
 //!
 //! Most keys are *plain*: they have a lasting value, and their row contains nothing that changes with it. So changing a plain record writes
-//! no page of this table. Hints, and records that have ended or will end, are also listed in indexes by commit number.
+//! no page of this table. Hints, and records that have ended or will end, are also listed in indexes
+//! by commit number or by expiry.
 //!
 //! Ballots are stored as 16-byte big-endian blobs, which sort like ballots; zero is NULL. Unsigned 64-bit numbers are stored bit for bit in
 //! SQLite's signed integers.
@@ -166,7 +167,7 @@ pub(crate) fn put_key(connection: &Connection, key: &Key, stored: &Stored) -> ru
         key.as_text(),
         is_hint(stored).then_some(commit),
         may_end(&stored.record).then_some(commit),
-        ends_at_ms(&stored.record).map(u64::cast_signed),
+        ends_at_ms(&stored.record).map(signed_ms),
     ])?;
     Ok(())
 }
@@ -176,6 +177,11 @@ pub(crate) fn delete_key(connection: &Connection, key: &Key) -> rusqlite::Result
     let mut delete = connection.prepare_cached("DELETE FROM keys WHERE key = ?")?;
     delete.execute([key.as_text()])?;
     Ok(())
+}
+
+/// A time as SQLite compares it.
+pub(crate) fn signed_ms(unix_ms: u64) -> i64 {
+    i64::try_from(unix_ms).unwrap_or(i64::MAX)
 }
 
 pub(crate) fn unsigned(row: &Row<'_>, column: usize) -> rusqlite::Result<u64> {

@@ -7,12 +7,12 @@ use super::node_row::NodeRow;
 /// `PRAGMA application_id` of our files: "DDKV".
 pub(crate) const APPLICATION_ID: i32 = 0x4444_4B56;
 /// `PRAGMA user_version`: the schema this code reads and writes. A change needs a new version and a tested migration.
-pub(crate) const SCHEMA_VERSION: i32 = 5;
-/// The oldest schema that [`migrate`] takes: that of commit e4a77e0, without `node.place`.
+pub(crate) const SCHEMA_VERSION: i32 = 6;
+/// The oldest schema that [`migrate`] takes: that of commit e4a77e0.
 pub(crate) const OLDEST_VERSION: i32 = 4;
 
-/// - `keys`: the records' keys; all else of a record lies in the heap ([`super::heap`]). The partial indexes list hints, and records that may
-///   be collected, in the order of their commits; they cost nothing for other records.
+/// - `keys`: the records' keys; all else of a record lies in the heap ([`super::heap`]). Its partial indexes cost nothing for a lasting value.
+///   `hints` lists hints by commit; for the others see [`END_INDEXES`].
 /// - `segments`: the heap's files, and how much of each counts.
 /// - `log`: the commit log ([`super::log`]).
 /// - `node`: one row, what the node knows of itself. `place` ([`super::placement`]) is NULL until the ring changes.
@@ -25,7 +25,6 @@ const TABLES: &str = "
         ends_at_ms INTEGER
     ) WITHOUT ROWID, STRICT;
     CREATE INDEX hints ON keys (hint_commit) WHERE hint_commit IS NOT NULL;
-    CREATE INDEX ended ON keys (ended_commit) WHERE ended_commit IS NOT NULL;
     CREATE TABLE segments (
         number INTEGER NOT NULL PRIMARY KEY,
         bytes INTEGER NOT NULL
@@ -60,22 +59,35 @@ const TABLES: &str = "
     ) WITHOUT ROWID, STRICT;
 ";
 
+/// `ended` lists the records without a value by commit, and `expiring` the values with a TTL by expiry. No record is in both.
+const END_INDEXES: &str = "
+    CREATE INDEX ended ON keys (ended_commit) WHERE ended_commit IS NOT NULL AND ends_at_ms IS NULL;
+    CREATE INDEX expiring ON keys (ends_at_ms) WHERE ends_at_ms IS NOT NULL;
+";
+
 /// Creates the tables, the version pragmas and a blank node's row in one transaction. A crash leaves an empty or a complete database.
 pub(crate) fn create(connection: &mut Connection, incarnation: u64) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     transaction.execute_batch(TABLES)?;
+    transaction.execute_batch(END_INDEXES)?;
     NodeRow::blank(incarnation).create(&transaction)?;
     transaction.pragma_update(None, "user_version", SCHEMA_VERSION)?;
     transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
     transaction.commit()
 }
 
-/// Brings a database of [`OLDEST_VERSION`] to [`SCHEMA_VERSION`] in one transaction. A crash leaves one version or the other.
+/// Brings a database of [`OLDEST_VERSION`] or later to [`SCHEMA_VERSION`] in one transaction. A crash leaves one version or the other.
+/// Records in the commit log enter the new indexes when the log is replayed afterwards.
 pub(crate) fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    transaction.execute_batch("ALTER TABLE node ADD COLUMN place TEXT")?;
+    let from: i32 = transaction.pragma_query_value(None, "user_version", |row| row.get(0))?;
+    if from < 5 {
+        transaction.execute_batch("ALTER TABLE node ADD COLUMN place TEXT")?;
+    }
+    transaction.execute_batch("DROP INDEX ended")?;
+    transaction.execute_batch(END_INDEXES)?;
     transaction.pragma_update(None, "user_version", SCHEMA_VERSION)?;
     transaction.commit()?;
-    tracing::info!(from = OLDEST_VERSION, to = SCHEMA_VERSION, "the database was migrated");
+    tracing::info!(from, to = SCHEMA_VERSION, "the database was migrated");
     Ok(())
 }

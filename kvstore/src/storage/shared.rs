@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
+use super::expiry::Expiries;
 use super::feed::Feed;
 use super::health::Health;
 use super::metrics::StoreMetrics;
@@ -24,6 +25,7 @@ pub(crate) struct Shared {
     pub(crate) view: Arc<View>,
     pub(crate) tree: Arc<SharedTree>,
     pub(crate) feed: Arc<Feed>,
+    pub(crate) expiries: Arc<Expiries>,
     pub(crate) clock: NodeClock,
     pub(crate) metrics: StoreMetrics,
     /// Informed of every commit, and of checkpoints that fail.

@@ -247,6 +247,9 @@ impl Writer {
         }));
         // After the view, so that a watcher that learns of a change and reads the key finds it.
         self.shared.feed.append(accepted, self.node.commit);
+        let records = slots.iter().filter_map(|(_, slot)| slot.now.as_deref());
+        let expiries_ms = records.filter_map(|stored| rows::ends_at_ms(&stored.record));
+        self.shared.expiries.committed(expiries_ms);
         self.shared.metrics.show_cache(self.shared.view.cache_size());
         Ok(())
     }

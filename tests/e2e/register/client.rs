@@ -56,7 +56,7 @@ pub(crate) async fn work(shared: Arc<Shared>, retire: UnboundedSender<Arc<Record
         if asked.is_empty() {
             continue;
         }
-        let named = asked.len() == 1 && asked[0].1 != Operation::Get && rng.random_range(0..100) < NAMED_PERCENT;
+        let named = asked.len() == 1 && !asked[0].1.is_read() && rng.random_range(0..100) < NAMED_PERCENT;
         let called = shared.clock.now_us();
         if named {
             let (record, operation) = &asked[0];
@@ -97,6 +97,11 @@ async fn ask_by_name(
         };
         result = match (result, new_result) {
             (_, wrong @ CallResult::Wrong(_)) => return wrong,
+            (CallResult::Answer { body: first, .. }, CallResult::Answer { body: again, .. })
+                if matches!(operation, Operation::Incr(_)) && first != again =>
+            {
+                return CallResult::Wrong(format!("it was answered with {first}, and its repetition with {again}"));
+            }
             // This repetition was unnecessary, so its answer does not matter.
             (answered @ CallResult::Answer { .. }, _) => return answered,
             (earlier, new_result) => after(&earlier, operation, new_result),

@@ -17,7 +17,7 @@ pub(crate) fn judge(checker: &mut Checker, run: &str, record: &Record) -> Result
     let history = record.history();
     let verdict = checker.check(&history).map(|_| ()).and_then(|()| match record.kind {
         Kind::Lock => one_holder(&history, Record::certain_us()),
-        Kind::Plain | Kind::Ending | Kind::Fenced => Ok(()),
+        Kind::Plain | Kind::Ending | Kind::Fenced | Kind::Counter => Ok(()),
     });
     match verdict {
         Ok(()) => Ok(history.len()),

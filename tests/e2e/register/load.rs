@@ -18,6 +18,7 @@ use super::machine::Machine;
 use super::record::Record;
 use super::retired::{RetiredKey, judge_all, read_again};
 use super::shared::Shared;
+use super::sweeper::sweep;
 
 /// Number of clients. Each normally uses the same kvfront.
 pub(crate) const CLIENTS: u32 = 8;
@@ -78,6 +79,7 @@ impl Load {
             let rng = StdRng::seed_from_u64(seed.wrapping_mul(1_000).wrapping_add(client.into()));
             clients.spawn(work(Arc::clone(&shared), retire.clone(), client, rng));
         }
+        clients.spawn(sweep(Arc::clone(&shared), retire.clone(), StdRng::seed_from_u64(!seed)));
         let judge = tokio::spawn(judge_all(Arc::clone(&shared), retired));
         Self {
             shared,

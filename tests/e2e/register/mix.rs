@@ -1,5 +1,7 @@
 //! Chooses the next operation of a client.
 
+use std::num::NonZeroU32;
+
 use rand::RngExt;
 use rand::rngs::StdRng;
 
@@ -18,6 +20,11 @@ pub(crate) fn choose(kind: Kind, rng: &mut StdRng, now_us: u64, fresh: u32, seen
             other => other,
         },
         Kind::Fenced => fenced(rng, now_us, fresh, seen),
+        Kind::Counter => match rng.random_range(0..100) {
+            0..25 => Operation::Get,
+            chance => Operation::Incr(NonZeroU32::MIN.saturating_add(chance % 2)),
+        },
+        Kind::Lock if rng.random_bool(0.2) => Operation::Inspect,
         Kind::Lock => lock(rng, fresh, seen),
     }
 }

@@ -4,7 +4,7 @@
 //! - `cluster`: the programs and their faults. `proxy`: the connections between them. `start-kvstore`: runs a kvstore whose disk can be
 //!   full.
 //! - `load`: all clients. `client`: one of them. `mix`: chooses its next operation. `operation`: one operation. `wire`: one HTTP call.
-//!   `shared`: the clients' common state. `machine`: how busy the machine is.
+//!   `sweeper`: the one that deletes by prefix. `shared`: the clients' common state. `machine`: how busy the machine is.
 //! - `record`: the history of one key. `retired`: keys that are no longer used. `judge`: checks a history.
 //! - `kills`, `partitions`, `disks`, `clocks`, `deletes`: one fault after the other. `soak`: all faults at random, for any length of time.
 //!   `rings`: its changes of the ring. `syncs`: a disk that fails to sync. `on_etcd`: the same clients with the other engine.
@@ -31,6 +31,7 @@ mod retired;
 mod rings;
 mod shared;
 mod soak;
+mod sweeper;
 mod syncs;
 mod wire;
 

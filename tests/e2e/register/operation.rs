@@ -1,10 +1,17 @@
 //! One operation on one key: as a call, as part of a batch, and the meaning of its answers.
 
-use linearizability::Op;
+use std::num::NonZeroU32;
+
+use linearizability::{Holder, Op};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::record::{LastSeen, TTL};
+
+/// One acquisition in this many waits, unless it is part of a batch.
+const WAITS_EVERY: u32 = 4;
+/// Long enough for other clients to release the lock now and then.
+const WAIT: &str = "&wait_sec=0.05";
 
 /// One operation on one key.
 #[derive(Debug, Clone, PartialEq)]
@@ -16,6 +23,8 @@ pub(crate) enum Operation {
         fence: Option<u64>,
     },
     Delete,
+    /// With the key's name as the prefix.
+    DeletePrefix,
     DeleteVersion {
         expected: u32,
         version: String,
@@ -26,6 +35,8 @@ pub(crate) enum Operation {
         id: u32,
         fence: Option<u64>,
     },
+    Incr(NonZeroU32),
+    Inspect,
     Acquire {
         id: u32,
         owned: bool,
@@ -46,6 +57,14 @@ pub(crate) enum Compared {
 }
 
 impl Operation {
+    pub(crate) fn is_read(&self) -> bool {
+        matches!(self, Self::Get | Self::Inspect)
+    }
+
+    pub(crate) fn waits(&self) -> bool {
+        matches!(self, Self::Acquire { id, .. } if id % WAITS_EVERY == 0)
+    }
+
     pub(crate) fn fence(&self) -> Option<u64> {
         match self {
             Self::Put { fence, .. } | Self::Cas { fence, .. } => *fence,
@@ -60,21 +79,29 @@ impl Operation {
             Self::Get => (Method::GET, format!("/kv/{key}"), None),
             Self::Put { .. } => (Method::PUT, format!("/kv/{key}"), Some(self.fields())),
             Self::Delete => (Method::DELETE, format!("/kv/{key}"), None),
+            Self::DeletePrefix => (Method::DELETE, format!("/kv?prefix={key}"), None),
             Self::DeleteVersion { version, .. } => (Method::DELETE, format!("/kv/{key}?version={version}"), None),
             Self::Cas { .. } => {
                 let mut body = self.fields();
                 body["key"] = key.into();
                 (Method::POST, "/kv/cas".to_owned(), Some(body))
             }
+            Self::Incr(by) => (
+                Method::POST,
+                "/kv/incr".to_owned(),
+                Some(json!({ "key": key, "by": by })),
+            ),
+            Self::Inspect => (Method::GET, format!("/lock/{key}"), None),
             Self::Acquire { id, owned } => {
                 let owner = if *owned {
                     format!("&owner=client-{id}")
                 } else {
                     String::new()
                 };
+                let wait = if self.waits() { WAIT } else { "" };
                 (
                     Method::POST,
-                    format!("/lock/acquire/{key}?ttl_sec={ttl_sec}{owner}"),
+                    format!("/lock/acquire/{key}?ttl_sec={ttl_sec}{owner}{wait}"),
                     None,
                 )
             }
@@ -97,7 +124,8 @@ impl Operation {
             Self::Cas { .. } => "cas",
             Self::Acquire { .. } => "lock",
             Self::Release(_) => "unlock",
-            Self::Renew { .. } => return None,
+            Self::Incr(_) => "incr",
+            Self::DeletePrefix | Self::Inspect | Self::Renew { .. } => return None,
         };
         let mut op = self.fields();
         op["op"] = name.into();
@@ -126,7 +154,13 @@ impl Operation {
             Self::Acquire { owned: false, .. } => json!({ "ttl_sec": ttl_sec }),
             Self::Acquire { owned: true, id } => json!({ "ttl_sec": ttl_sec, "owner": format!("client-{id}") }),
             Self::Release(Some((_, token))) => json!({ "token": token }),
-            Self::Get | Self::Delete | Self::Renew { .. } | Self::Release(None) => json!({}),
+            Self::Incr(by) => json!({ "by": by }),
+            Self::Get
+            | Self::Delete
+            | Self::DeletePrefix
+            | Self::Inspect
+            | Self::Renew { .. }
+            | Self::Release(None) => json!({}),
         };
         if let Self::Put { fence: Some(fence), .. } | Self::Cas { fence: Some(fence), .. } = self {
             fields["fence"] = (*fence).into();
@@ -176,29 +210,35 @@ pub(crate) fn parse_answer(operation: &Operation, status: u16, body: &Value) -> 
         }
         Operation::Put { id, fence, .. } => changed(*fence, body, Op::Write(Some(*id)), value(Some(*id))),
         Operation::Delete => (ok()?).then(|| heard(Op::Write(None), value(None)))?,
+        Operation::DeletePrefix => match (body["deleted"].as_u64()?, body["complete"].as_bool()?) {
+            (0, true) => heard(Op::Read(None), value(None)),
+            (1, true) => heard(Op::Write(None), value(None)),
+            _ => None,
+        },
         Operation::DeleteVersion { expected, .. } => swap(Some(*expected), None, None, body, version()),
         Operation::Cas {
             expected, id, fence, ..
         } => swap(*expected, Some(*id), *fence, body, version()),
-        Operation::Acquire { id, owned } => {
-            let took = ok()?;
-            let token = body["token"].as_str().map(|token| (*id, token.to_owned()));
-            let fence = body["fence"].as_u64();
-            // A successful acquisition returns a token and a fence.
-            (!took || (token.is_some() && fence.is_some())).then_some(ParsedAnswer {
-                op: Op::Acquire {
-                    token: *id,
-                    owned: *owned,
-                    took: Some(took),
-                },
-                seen: took.then(|| LastSeen {
-                    holder: token,
-                    ..LastSeen::default()
-                }),
-                fence: if took { fence } else { None },
-                refused_below: None,
-            })
+        Operation::Incr(by) => {
+            let result = Some(id_of(&body["value"])??);
+            heard(Op::Incr { by: *by, result }, value(result))
         }
+        Operation::Inspect if body["held"].as_bool()? => heard(Op::Inspect(Some(holder_of(body)?)), None),
+        Operation::Inspect => heard(Op::Inspect(None), None),
+        Operation::Acquire { id, owned } if ok()? => Some(ParsedAnswer {
+            op: Op::Acquire {
+                token: *id,
+                owned: *owned,
+                took: Some(true),
+            },
+            seen: Some(LastSeen {
+                holder: Some((*id, body["token"].as_str()?.to_owned())),
+                ..LastSeen::default()
+            }),
+            fence: Some(body["fence"].as_u64()?),
+            refused_below: None,
+        }),
+        Operation::Acquire { .. } => heard(Op::AcquireMissed(holder_of(body)?), None),
         Operation::Renew { id, .. } => heard(
             Op::Renew {
                 token: *id,
@@ -266,6 +306,16 @@ fn swap(
     })
 }
 
+/// The holder that an answer to somebody else names; none if the answer lacks the fence or has the token.
+fn holder_of(body: &Value) -> Option<Holder> {
+    let owner = match body.get("owner") {
+        Some(name) => Some(name.as_str()?.strip_prefix("client-")?.parse().ok()?),
+        None => None,
+    };
+    let fence = body["fence"].as_u64()?;
+    body.get("token").is_none().then_some(Holder { owner, fence })
+}
+
 /// The id that a value stands for; `Some(None)` for null, and none for a value that no client has written.
 fn id_of(value: &Value) -> Option<Option<u32>> {
     if value.is_null() {
@@ -277,9 +327,10 @@ fn id_of(value: &Value) -> Option<Option<u32>> {
 /// A change with unknown outcome, and its fence. Reads are left out.
 pub(crate) fn open(operation: &Operation) -> Option<(Op, Option<u64>)> {
     Some(match operation {
-        Operation::Get => return None,
+        Operation::Get | Operation::Inspect => return None,
+        Operation::Incr(by) => (Op::Incr { by: *by, result: None }, None),
         Operation::Put { id, fence, .. } => (Op::Write(Some(*id)), *fence),
-        Operation::Delete => (Op::Write(None), None),
+        Operation::Delete | Operation::DeletePrefix => (Op::Write(None), None),
         Operation::DeleteVersion { expected, .. } => (
             Op::Cas {
                 expected: Some(*expected),

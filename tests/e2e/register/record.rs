@@ -36,6 +36,8 @@ pub(crate) enum Kind {
     Ending,
     /// Get, and put and CAS with fences.
     Fenced,
+    /// Get and increment.
+    Counter,
     /// A lock.
     Lock,
 }
@@ -64,7 +66,31 @@ struct Inner {
     ending: Vec<u32>,
     /// The fences of all changes, whatever their outcome, and when each was first sent.
     shown: Vec<(u64, u64)>,
+    /// The deletes by prefix that removed a value, or may have.
+    sweeps: Vec<Sweep>,
     seen: LastSeen,
+}
+
+/// A delete by prefix. It retries a key whose outcome is unknown, so it may also remove values that are written while it runs.
+#[derive(Debug)]
+struct Sweep {
+    entry: Entry,
+    /// When its client stopped waiting.
+    ended: u64,
+}
+
+impl Sweep {
+    /// The removal of the value that `write` made, if the two overlap. It changes nothing if that value is not there.
+    fn removal_of(&self, write: &Entry) -> Option<Entry> {
+        let (Op::Write(Some(id)) | Op::Cas { new: Some(id), .. }) = write.op else {
+            return None;
+        };
+        let overlaps = write.called <= self.ended && write.returned >= self.entry.called;
+        overlaps.then_some(Entry {
+            op: Op::End(id),
+            ..self.entry
+        })
+    }
 }
 
 impl Inner {
@@ -156,6 +182,14 @@ impl Record {
         if let (Operation::Put { id, ends: true, .. }, Some(_)) = (operation, &noted) {
             inner.ending.push(*id);
         }
+        if let (Operation::DeletePrefix, Some(entry @ Entry { op: Op::Write(_), .. })) = (operation, noted) {
+            inner.sweeps.push(Sweep { entry, ended: returned });
+        }
+        // kvfront releases a lock that a waiting request may have got without its client learning the token.
+        if let (Operation::Acquire { id, .. }, Outcome::Unknown, true) = (operation, &outcome, operation.waits()) {
+            let token = Some(*id);
+            inner.entries.push(entry(NEVER, Op::Release { token, freed: None }));
+        }
         inner.entries.extend(noted);
         outcome
     }
@@ -164,8 +198,19 @@ impl Record {
     pub(crate) fn history(&self) -> Vec<Entry> {
         let inner = self.lock();
         let ends = inner.entries.iter().filter_map(|entry| self.end_of(entry, &inner));
+        let swept = inner
+            .sweeps
+            .iter()
+            .flat_map(|sweep| inner.entries.iter().filter_map(|write| sweep.removal_of(write)));
         let judged = |entry: &&Entry| inner.is_judged(entry);
-        inner.entries.iter().filter(judged).copied().chain(ends).collect()
+        inner
+            .entries
+            .iter()
+            .filter(judged)
+            .copied()
+            .chain(ends)
+            .chain(swept)
+            .collect()
     }
 
     /// How long a lock is certainly held, counted from before the request.
@@ -213,15 +258,22 @@ impl Record {
         ))
     }
 
-    /// The values that the key may have later, if `last` is what a quorum returned after all operations had ended: this value, or one of an
-    /// operation with unknown outcome.
+    /// The values that the key may have later, if `last` is what a quorum returned after all operations had ended: this value, or one that
+    /// operations with unknown outcome make.
     pub(crate) fn possible(&self, last: Option<u32>) -> Vec<Option<u32>> {
         let pending = |entry: &Entry| match entry.op {
             Op::Write(new) | Op::Cas { new, swapped: None, .. } if entry.returned == NEVER => Some(new),
             _ => None,
         };
+        let may_add = |entry: &Entry| match entry.op {
+            Op::Incr { by, result: None } => by.get(),
+            _ => 0,
+        };
+        let entries = &self.lock().entries;
+        let counted = (1..=entries.iter().map(may_add).sum()).map(|more| Some(last.unwrap_or(0) + more));
         std::iter::once(last)
-            .chain(self.lock().entries.iter().filter_map(pending))
+            .chain(entries.iter().filter_map(pending))
+            .chain(counted)
             .collect()
     }
 
@@ -348,6 +400,12 @@ mod tests {
             (put(1), 422, json!({ "detail": "no" })),
             (put(1), 200, json!({ "ok": false })),
             (Operation::Acquire { id: 1, owned: true }, 200, json!({ "ok": true })),
+            (Operation::Acquire { id: 1, owned: true }, 200, json!({ "ok": false })),
+            (
+                Operation::Inspect,
+                200,
+                json!({ "held": true, "fence": 1, "token": "t" }),
+            ),
         ] {
             let outcome = record.note(0, 1, 2, &operation, &call_result(status, body));
             assert!(matches!(outcome, Outcome::Wrong(_)), "{operation:?}: {outcome:?}");

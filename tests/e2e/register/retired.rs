@@ -43,7 +43,7 @@ pub(crate) async fn judge_all(shared: Arc<Shared>, mut retired: UnboundedReceive
         }
         let last = match record.kind {
             Kind::Lock => None,
-            Kind::Plain | Kind::Fenced | Kind::Ending => match read(&shared, &http, &record).await {
+            Kind::Plain | Kind::Fenced | Kind::Ending | Kind::Counter => match read(&shared, &http, &record).await {
                 Ok(last) => Some(last),
                 Err(why) => {
                     shared.fail(why);
@@ -51,7 +51,7 @@ pub(crate) async fn judge_all(shared: Arc<Shared>, mut retired: UnboundedReceive
                 }
             },
         };
-        if let (Kind::Plain | Kind::Fenced, Some(last)) = (record.kind, last) {
+        if let (Kind::Plain | Kind::Fenced | Kind::Counter, Some(last)) = (record.kind, last) {
             kept.push(RetiredKey {
                 name: record.name.clone(),
                 possible: record.possible(last),

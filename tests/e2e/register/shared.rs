@@ -17,7 +17,7 @@ use super::record::{Kind, Outcome, Record, TestClock};
 use super::wire::CallResult;
 
 /// Number of keys that most operations use: two of each kind.
-const HOT_KEYS: usize = 8;
+const HOT_KEYS: usize = 2 * HOT_KINDS.len();
 /// Number of other keys.
 const COLD_KEYS: usize = 120;
 /// Percentage of operations on the frequently used keys.
@@ -27,9 +27,10 @@ const HOT_USES: u32 = 800;
 /// The same for the other keys.
 const COLD_USES: u32 = 40;
 /// The kinds of the frequently used keys, in turn.
-const HOT_KINDS: [Kind; 4] = [Kind::Plain, Kind::Ending, Kind::Fenced, Kind::Lock];
+const HOT_KINDS: [Kind; 5] = [Kind::Plain, Kind::Ending, Kind::Fenced, Kind::Counter, Kind::Lock];
 /// The kinds of the other keys, in turn. Most are plain.
-const COLD_KINDS: [Kind; 8] = [
+const COLD_KINDS: [Kind; 9] = [
+    Kind::Counter,
     Kind::Plain,
     Kind::Plain,
     Kind::Plain,
@@ -238,7 +239,8 @@ impl Shared {
 
 fn fresh_record(kind: Kind, next_key: &AtomicU32) -> Arc<Record> {
     let number = next_key.fetch_add(1, Ordering::Relaxed);
-    Arc::new(Record::new(number, format!("soak-{number}"), kind))
+    // No name is the prefix of another.
+    Arc::new(Record::new(number, format!("soak-{number}-key"), kind))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -179,6 +179,7 @@ impl Inner {
                 OpResult::Unlocked(held)
             }
             BatchOp::Put { .. } => panic!("the dispatcher never writes blindly"),
+            BatchOp::Incr { .. } => panic!("the dispatcher keeps no counters"),
         }
     }
 }

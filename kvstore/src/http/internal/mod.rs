@@ -10,6 +10,7 @@
 //! The field `refused` gives the reason: `ring` or `clock`, or `stopping` with status 503. An answer with this field means that nothing in
 //! the message was done.
 
+mod expired;
 mod ring;
 mod wire;
 
@@ -32,6 +33,7 @@ use service::http::ApiError;
 use super::not_served;
 use crate::node::Node;
 use crate::storage::{MAX_PEERS, StoreError};
+pub(super) use expired::expired;
 pub(super) use ring::ring;
 use wire::{check_key, encode, encode_before, read};
 
@@ -45,7 +47,7 @@ pub const MAX_ENVELOPE_REQUESTS: usize = 4_096;
 pub const MAX_PAGE_RECORDS: usize = 4_096;
 /// Most changes in one answer.
 pub const MAX_CHANGES: usize = 4_096;
-/// Longest wait for a change.
+/// Longest wait for a change or an expiry.
 pub const MAX_CHANGES_WAIT: Duration = Duration::from_secs(10);
 /// Longest name of a node, in bytes.
 pub const MAX_PEER_NAME_BYTES: usize = 1_024;

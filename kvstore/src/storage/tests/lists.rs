@@ -4,25 +4,10 @@ use std::collections::HashSet;
 
 use register::hashing::leaf_of;
 
+use super::super::expiry::index::{NEXT_SQL, WALK_SQL};
 use super::super::feed::MAX_WAITING;
 use super::super::pages::{ENDED_SQL, HINTS_SQL};
 use super::*;
-
-fn tombstone(time: u64) -> Request {
-    let mut request = accept(time, "");
-    if let Request::Accept { state, .. } = &mut request {
-        state.value = None;
-    }
-    request
-}
-
-fn ending(time: u64, expires_at_ms: u64) -> Request {
-    let mut request = accept(time, "1");
-    if let Request::Accept { state, .. } = &mut request {
-        state.expires_at_ms = Some(expires_at_ms);
-    }
-    request
-}
 
 async fn names(store: &Store, list: List, limit: usize) -> (Vec<String>, bool, u64) {
     let page = store.page(list, limit).await.unwrap();
@@ -117,17 +102,54 @@ async fn a_walk_goes_on_until_it_finds_something() {
 }
 
 #[tokio::test]
+async fn more_expired_values_than_a_step_visits_are_all_listed() {
+    const ROWS: u64 = 4_200;
+    let bench = Bench::new();
+    let store = bench.open().await;
+    let requests = (0..ROWS).map(|number| (Key::data(&format!("{number:05}")), ending(1, ROWS - number)));
+    store.decide(EPOCH, requests.collect()).await.unwrap();
+    one(&store, &Key::data("00000"), tombstone(2)).await;
+    let ended = |after_commit| List::Ended {
+        after_commit,
+        expired_at_ms: ROWS,
+    };
+    let (mut found, end, last) = names(&store, ended(0), 10_000).await;
+    assert!(!end);
+    found.extend(names(&store, ended(last), 10_000).await.0);
+    let expected: Vec<_> = (1..ROWS).chain([0]).map(|number| format!("{number:05}")).collect();
+    assert_eq!(found, expected);
+}
+
+#[tokio::test]
 async fn lists_are_found_by_their_indexes() {
     let bench = Bench::new();
     let store = bench.open().await;
     store.probe().await.unwrap();
     let connection = rusqlite::Connection::open(bench.path()).unwrap();
-    for (list, sql) in [("hints", HINTS_SQL), ("ended", ENDED_SQL)] {
+    let plan_of = |sql: &str| {
         let mut statement = connection.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
-        let steps = statement.query_map([0], |row| row.get::<_, String>(3)).unwrap();
-        let plan = steps.collect::<Result<Vec<_>, _>>().unwrap().join("; ");
-        assert!(plan.contains(list) && !plan.contains("TEMP"), "{plan}");
+        let zeros = rusqlite::params_from_iter(vec![0; statement.parameter_count()]);
+        let steps = statement.query_map(zeros, |row| row.get::<_, String>(3)).unwrap();
+        steps.collect::<Result<Vec<_>, _>>().unwrap().join("; ")
+    };
+    for (sql, search) in [
+        (HINTS_SQL, "INDEX hints (hint_commit>?)"),
+        (
+            WALK_SQL,
+            "COVERING INDEX expiring (ends_at_ms>? AND (ends_at_ms,key)<(?,?))",
+        ),
+        (NEXT_SQL, "COVERING INDEX expiring (ends_at_ms>?)"),
+    ] {
+        let plan = plan_of(sql);
+        assert!(plan.contains(search) && !plan.contains("TEMP"), "{plan}");
     }
+    let plan = plan_of(ENDED_SQL);
+    let (tombstones, values) = plan.split_once("RIGHT").unwrap();
+    assert!(
+        tombstones.contains("INDEX ended") && !tombstones.contains("TEMP"),
+        "{plan}"
+    );
+    assert!(values.contains("INDEX expiring"), "{plan}");
 }
 
 async fn told(store: &Store, after: u64, limit: usize) -> (Vec<(u64, String)>, u64, bool) {

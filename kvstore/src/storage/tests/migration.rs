@@ -1,4 +1,4 @@
-//! Files of a release with schema 4.
+//! Files with schemas 4 and 5.
 
 use rusqlite::Connection;
 
@@ -14,9 +14,10 @@ fn unpack(bench: &Bench) -> PathBuf {
     bench.dir.path().join("data/kvstore_a.db")
 }
 
-/// The schema's version, and the columns of table `node`.
+/// The schema's version, the columns of table `node`, and the indexes.
 fn schema_of(path: &Path) -> (i32, String) {
-    let sql = "SELECT user_version, (SELECT group_concat(name || ' ' || type) FROM pragma_table_info('node')) FROM pragma_user_version";
+    let sql = "SELECT user_version, (SELECT group_concat(name || ' ' || type) FROM pragma_table_info('node'))
+        || (SELECT group_concat(sql ORDER BY name) FROM sqlite_schema WHERE type = 'index') FROM pragma_user_version";
     let connection = Connection::open(path).unwrap();
     connection
         .query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
@@ -58,6 +59,37 @@ async fn released_files_keep_their_records_and_take_a_document() {
     assert_eq!(schema_of(&path), schema_of(&bench.path()), "like a new database");
 }
 
+#[tokio::test]
+async fn expiries_in_the_table_and_in_the_commit_log_are_indexed() {
+    const TO_5: &str = "DROP INDEX expiring; DROP INDEX ended;
+        CREATE INDEX ended ON keys (ended_commit) WHERE ended_commit IS NOT NULL; PRAGMA user_version = 5;";
+    const TO_4: &str = "ALTER TABLE node DROP COLUMN place; PRAGMA user_version = 4;";
+    let bench = Bench::new();
+    let store = bench.open().await;
+    one(&store, &Key::data("in table"), ending(1, 1)).await;
+    one(&store, &Key::data("deleted"), ending(1, 2)).await;
+    store.close().await;
+    let store = bench.open().await;
+    one(&store, &Key::lock("in log"), ending(1, 3)).await;
+    one(&store, &Key::data("deleted"), tombstone(2)).await;
+    for (version, downgrade) in [(5, TO_5), (4, TO_4)] {
+        store.sql(downgrade).await;
+        let old = bench.dir.path().join(format!("{version}.db"));
+        crash_copy(&bench.path(), &old);
+        let migrated = bench.open_at(&old).await;
+        assert_eq!(expiry::expired(&migrated, 3).await, ["in log", "in table"]);
+        let ended = List::Ended {
+            after_commit: 0,
+            expired_at_ms: 0,
+        };
+        assert_eq!(listed(&migrated, ended).await, [Key::data("deleted")]);
+        migrated.close().await;
+        let new = Bench::new();
+        new.open().await.close().await;
+        assert_eq!(schema_of(&old), schema_of(&new.path()), "from {version}");
+    }
+}
+
 /// The migration is the only transaction in SQLite's log, so a crash leaves some beginning of that log.
 #[tokio::test]
 async fn a_crash_during_the_migration_leaves_one_version_or_the_other() {
@@ -67,15 +99,16 @@ async fn a_crash_during_the_migration_leaves_one_version_or_the_other() {
     open::prepare_writer(&connection).unwrap();
     schema::migrate(&mut connection).unwrap();
     let log = std::fs::read(sqlite::log_of(&path)).unwrap();
-    for (kept, version) in [(0, 4), (log.len() / 2, 4), (log.len() - 1, 4), (log.len(), 5)] {
+    for (kept, version) in [(0, 4), (log.len() / 2, 4), (log.len() - 1, 4), (log.len(), 6)] {
         let crashed = bench.dir.path().join(format!("{kept}.db"));
         crash_copy(&path, &crashed);
         std::fs::write(sqlite::log_of(&crashed), &log[..kept]).unwrap();
         let (found, columns) = schema_of(&crashed);
-        assert_eq!((found, columns.contains("place")), (version, version == 5));
+        let is_migrated = ["place", "expiring"].map(|name| columns.contains(name));
+        assert_eq!((found, is_migrated), (version, [version == 6; 2]));
         let store = bench.open_at(&crashed).await;
         assert!(store.records() > 100);
         store.close().await;
-        assert_eq!(schema_of(&crashed).0, 5);
+        assert_eq!(schema_of(&crashed).0, 6);
     }
 }

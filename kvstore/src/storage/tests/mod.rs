@@ -2,6 +2,7 @@
 
 mod adoption;
 mod durability;
+mod expiry;
 mod failures;
 mod group_commit;
 mod lists;
@@ -160,6 +161,22 @@ fn accept(time: u64, value: &str) -> Request {
         reserve: None,
         hint_for: None,
     }
+}
+
+fn tombstone(time: u64) -> Request {
+    let mut request = accept(time, "");
+    if let Request::Accept { state, .. } = &mut request {
+        state.value = None;
+    }
+    request
+}
+
+fn ending(time: u64, expires_at_ms: u64) -> Request {
+    let mut request = accept(time, "1");
+    if let Request::Accept { state, .. } = &mut request {
+        state.expires_at_ms = Some(expires_at_ms);
+    }
+    request
 }
 
 fn hint(time: u64, value: &str) -> Request {

@@ -1,4 +1,5 @@
-//! The audit log: who did what, and from where. It has no bodies and no queries, so no secrets and no addresses of customers.
+//! The audit log: who did what, and from where. It has no bodies, and of queries only a prefix of KV keys, so no secrets and no
+//! addresses of customers.
 //!
 //! Entries wait in a queue and are written together, as one sealed record `audit:TIME-RANDOM` that expires by itself. So a busy
 //! administrator does not double the KV's writes. A server that is killed loses what waits.
@@ -68,6 +69,8 @@ pub(crate) struct Call {
     method: Method,
     /// A copy, because a reference to the request's URI would keep the connection from reusing its buffer.
     path: String,
+    /// The keys that a prefix delete or an export selects, percent-encoded like the key in a path.
+    prefix: Option<String>,
     request_id: Option<HeaderValue>,
     from: Option<IpAddr>,
 }
@@ -78,12 +81,13 @@ impl Call {
         Self {
             method: head.method.clone(),
             path: head.uri.path().to_owned(),
+            prefix: selected_prefix(head),
             request_id,
             from,
         }
     }
 
-    /// Whether it reads the whole KV, which is audited although it changes nothing.
+    /// Whether it exports the KV, which is audited although it changes nothing.
     pub(crate) fn is_export(&self) -> bool {
         self.path == "/export"
     }
@@ -91,7 +95,8 @@ impl Call {
     /// The event of a request whose handler has written no entry of its own.
     pub(crate) fn event(&self) -> Event {
         match self.path.strip_prefix("/kv/") {
-            Some("restore:unfinished" | "restore%3Aunfinished") => Event::Restore,
+            // The restore of a prefix has its mark under that prefix.
+            Some(key) if key.ends_with("restore:unfinished") || key.ends_with("restore%3Aunfinished") => Event::Restore,
             Some(_) => Event::Change,
             None if self.path.contains("/backup/restore") => Event::Restore,
             None if self.path.ends_with("/backup/snapshot") || self.path.ends_with("/backup/hold") => Event::Backup,
@@ -99,6 +104,16 @@ impl Call {
             None => Event::Change,
         }
     }
+}
+
+fn selected_prefix(head: &Parts) -> Option<String> {
+    let path = head.uri.path();
+    if path != "/export" && (path != "/kv" || head.method != Method::DELETE) {
+        return None;
+    }
+    let mut parameters = form_urlencoded::parse(head.uri.query()?.as_bytes());
+    let (_, prefix) = parameters.find(|(name, value)| name == "prefix" && !value.is_empty())?;
+    Some(form_urlencoded::byte_serialize(prefix.as_bytes()).collect())
 }
 
 // `E` is read as a text, so that the events of a later version are listed too.
@@ -174,6 +189,7 @@ impl AuditLog {
 
     pub(crate) fn entry(&self, event: Event, call: &Call, who: &Identity, status: StatusCode) -> Entry {
         let shown = |text: &str| hide_passwords(text).chars().take(TEXT_MAX_CHARS).collect();
+        let query = call.prefix.as_ref().map(|prefix| format!("?prefix={prefix}"));
         Entry {
             at: self.store.now(),
             event,
@@ -183,9 +199,10 @@ impl AuditLog {
             tenant: who.tenant.clone(),
             from: call.from,
             what: shown(&format!(
-                "{} {}",
+                "{} {}{}",
                 call.method,
-                without_callback_token(call.path.as_str())
+                without_callback_token(call.path.as_str()),
+                query.unwrap_or_default()
             )),
             status: status.as_u16(),
             request_id: call.request_id.as_ref().and_then(|id| id.to_str().ok()).map(shown),

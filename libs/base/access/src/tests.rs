@@ -57,6 +57,7 @@ impl Installation {
         let tasks = Tasks::new(Shutdown::new());
         access.start(&tasks);
         let routes = (access.routes().get("/export", Right::Admin, async || "{}"))
+            .delete("/kv", Right::Kv, async || "{}")
             .post("/backup/snapshot", Right::Admin, async || "{}")
             .post("/backup/restore", Right::Admin, async || "{}");
         let router = Server::new(tasks.clone(), Metrics::new("test"), 4_096, access.guard()).router(routes);
@@ -400,6 +401,19 @@ async fn backups_and_restores_are_audited() {
     let mut events: Vec<_> = events.map(|entry| entry["event"].as_str().unwrap()).collect();
     events.sort_unstable();
     assert_eq!(events, ["backup", "backup", "restore"]);
+}
+
+#[tokio::test]
+async fn the_entry_of_a_prefix_delete_has_the_prefix_and_no_other_parameter() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    let path = "/kv?after=x&pre%66ix=app:%1B";
+    server.admin(Method::DELETE, path, &Value::Null).await;
+    let log = eventually("the entry", async || {
+        Some(server.admin(Method::GET, "/audit", &Value::Null).await).filter(|log| log["count"] == 1)
+    })
+    .await;
+    assert_eq!(log["items"][0]["what"], "DELETE /kv?prefix=app%3A%1B");
 }
 
 #[cfg(feature = "testing")]

@@ -34,7 +34,14 @@ fn forgotten(mut entry: Entry) -> Option<Entry> {
         Op::Cas { swapped: outcome, .. } | Op::Acquire { took: outcome, .. } | Op::Release { freed: outcome, .. } => {
             *outcome = None;
         }
-        Op::Read(_) | Op::Write(_) | Op::CasMissed { .. } | Op::Renew { .. } | Op::End(_) => {}
+        Op::Incr { result, .. } => *result = None,
+        Op::Read(_)
+        | Op::Write(_)
+        | Op::CasMissed { .. }
+        | Op::AcquireMissed(_)
+        | Op::Inspect(_)
+        | Op::Renew { .. }
+        | Op::End(_) => {}
     }
     Some(entry)
 }

@@ -1,6 +1,7 @@
 //! Histories: the operations of the clients and their answers.
 
 use std::fmt;
+use std::num::NonZeroU32;
 
 /// A point in time, in any unit that only grows (simulated milliseconds, monotonic nanoseconds, …). All clients must use the same clock.
 pub type Time = u64;
@@ -10,6 +11,15 @@ pub const NEVER: Time = u64::MAX;
 
 /// An interned value; `None` means absent. The result is correct in any case, but the search is fast only if every write has its own value.
 pub type Value = Option<u32>;
+
+/// What others learn about the holder of a lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Holder {
+    /// The token of its acquisition, if that was owned. So each owned acquisition has to use a name of its own.
+    pub owner: Option<u32>,
+    /// The fence of its acquisition.
+    pub fence: u64,
+}
 
 /// An operation and its answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -36,6 +46,13 @@ pub enum Op {
         /// The value it found.
         found: Value,
     },
+    /// Adds to the value, which is then a number and no mere name. An absent value counts as 0. The sum must fit a value.
+    Incr {
+        /// What is added.
+        by: NonZeroU32,
+        /// The value it made; `None`: unknown.
+        result: Option<u32>,
+    },
     /// Acquires a lock. The fence it got is in the entry.
     Acquire {
         /// A token that belongs to this acquisition only.
@@ -45,6 +62,10 @@ pub enum Op {
         /// Whether it acquired the lock; `None`: unknown.
         took: Option<bool>,
     },
+    /// A rejected acquisition that reported the holder. Prefer it to `Acquire { took: Some(false), .. }`, which omits the holder.
+    AcquireMissed(Holder),
+    /// An inspection of a lock, and the holder it returned; `None`: the lock was free.
+    Inspect(Option<Holder>),
     /// Releases a lock.
     Release {
         /// The token of the lock. `None` releases it for any holder, unless the lock is owned.
@@ -69,9 +90,29 @@ impl Op {
     /// True for operations on a lock, false for those on a register, none for an expiry, which may belong to either.
     pub(crate) fn is_of_lock(&self) -> Option<bool> {
         match self {
-            Self::Read(_) | Self::Write(_) | Self::Cas { .. } | Self::CasMissed { .. } => Some(false),
+            Self::Read(_) | Self::Write(_) | Self::Cas { .. } | Self::CasMissed { .. } | Self::Incr { .. } => {
+                Some(false)
+            }
             Self::Acquire { .. } | Self::Release { .. } | Self::Renew { .. } => Some(true),
+            Self::AcquireMissed(_) | Self::Inspect(_) => Some(true),
             Self::End(_) => None,
+        }
+    }
+
+    /// The holder that the answer names.
+    pub(crate) fn holder(&self) -> Option<Holder> {
+        match *self {
+            Self::AcquireMissed(holder) => Some(holder),
+            Self::Inspect(holder) => holder,
+            _ => None,
+        }
+    }
+
+    /// The number that an increment with a known result has found. 0 may also be an absent value.
+    pub(crate) fn counted_from(&self) -> Option<u32> {
+        match *self {
+            Self::Incr { by, result } => result?.checked_sub(by.get()),
+            _ => None,
         }
     }
 }
@@ -92,7 +133,7 @@ pub struct Entry {
     pub returned: Time,
     /// The fence of a write, or the fence that an acquisition got.
     pub fence: Option<u64>,
-    /// The highest fence of the key, if this write or CAS was refused because of it. It changed nothing then.
+    /// The highest fence of the key, if this change was refused because of it. It changed nothing then.
     pub refused_below: Option<u64>,
     /// The operation.
     pub op: Op,
@@ -132,18 +173,24 @@ impl Entry {
         let told = !matches!(
             self.op,
             Op::Cas { swapped: None, .. }
+                | Op::Incr { result: None, .. }
                 | Op::Acquire { took: None, .. }
                 | Op::Release { freed: None, .. }
                 | Op::Renew { held: None, .. }
         );
         self.returned != NEVER && (told || self.refused_below.is_some())
     }
+
+    /// True for an increment that may or may not take effect. It may make any value.
+    pub(crate) fn is_open_increment(&self) -> bool {
+        matches!(self.op, Op::Incr { .. }) && !self.is_certain() && self.refused_below.is_none()
+    }
 }
 
 /// The specification that a key has to follow. The key's operations determine which one applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ModelKind {
-    /// A register with compare-and-swap, whose writes may carry fences.
+    /// A register with compare-and-swap and increments, whose writes may carry fences.
     Register,
     /// A lock. Every acquisition gets a higher fence than all before it.
     Lock,
@@ -167,6 +214,16 @@ pub(crate) fn shown(value: Value) -> String {
     value.map_or_else(|| "∅".to_owned(), |value| value.to_string())
 }
 
+impl fmt::Display for Holder {
+    /// `held by 3 with fence 5`
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.owner {
+            Some(owner) => write!(f, "held by {owner} with fence {}", self.fence),
+            None => write!(f, "held with fence {}", self.fence),
+        }
+    }
+}
+
 impl fmt::Display for Op {
     /// The operation without its answer: `cas 3→7`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -177,6 +234,9 @@ impl fmt::Display for Op {
             Self::Cas { expected, new, .. } => write!(f, "cas {}→{}", shown(expected), shown(new)),
             Self::CasMissed { expected, .. } => write!(f, "cas {}→…", shown(expected)),
             Self::Acquire { token, owned, .. } => write!(f, "acquire {token}{}", if owned { " (owned)" } else { "" }),
+            Self::Incr { by, .. } => write!(f, "incr +{by}"),
+            Self::AcquireMissed(_) => f.write_str("acquire"),
+            Self::Inspect(_) => f.write_str("inspect"),
             Self::Release { token: None, .. } => f.write_str("release"),
             Self::Release { token: Some(token), .. } => write!(f, "release {token}"),
             Self::Renew { token, .. } => write!(f, "renew {token}"),
@@ -199,7 +259,10 @@ impl fmt::Display for Entry {
         match self.op {
             Op::End(_) => Ok(()),
             _ if !self.is_certain() => f.write_str(" ?"),
-            Op::Read(value) => write!(f, " → {}", shown(value)),
+            Op::Read(value) | Op::Incr { result: value, .. } => write!(f, " → {}", shown(value)),
+            Op::Inspect(None) => f.write_str(" → free"),
+            Op::Inspect(Some(holder)) => write!(f, " → {holder}"),
+            Op::AcquireMissed(holder) => write!(f, " failed, {holder}"),
             Op::CasMissed { found, .. } => write!(f, " found {}", shown(found)),
             Op::Write(_) => f.write_str(" ok"),
             Op::Cas { swapped: outcome, .. }

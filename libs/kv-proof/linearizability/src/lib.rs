@@ -13,10 +13,11 @@
 //!
 //! There are two specifications ([`ModelKind`]). The operations of a key determine which one applies:
 //!
-//! - a *register* with reads, writes, deletes and compare-and-swap. Its state is a value, and the highest fence of a change. A change with
-//!   a lower fence must be refused with exactly that number. A change without a fence is always allowed and keeps the number.
+//! - a *register* with reads, writes, deletes, compare-and-swap and increments. Its state is a value, and the highest fence of a change. A
+//!   change with a lower fence must be refused with exactly that number. A change without a fence is always allowed and keeps the number.
 //! - a *lock*. Its state is the holder's token, whether it is owned, and the last fence. An acquisition requires a free lock and gets a
-//!   higher fence than all before it. The lock is released by its token, without a token if it has no owner, or by an [`Op::End`].
+//!   higher fence than all before it. The lock is released by its token, without a token if it has no owner, or by an [`Op::End`]. An
+//!   inspection and a rejected acquisition must name the holder's owner and fence.
 //!
 //! An [`Op::End`] stands for the expiry of a value or a lock; no client calls it. [`one_holder`] answers a separate question: who may
 //! believe to hold an expiring lock at a given time.
@@ -71,7 +72,7 @@ mod shrink;
 pub mod timeline;
 mod violation;
 
-pub use history::{Entry, ModelKind, NEVER, Op, Time, Value};
+pub use history::{Entry, Holder, ModelKind, NEVER, Op, Time, Value};
 pub use holder::one_holder;
 pub use search::{Checker, DEFAULT_BUDGET_STEPS, Stats, check};
 pub use shrink::shrink;

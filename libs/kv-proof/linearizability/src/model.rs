@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::history::{Entry, Op, shown};
+use crate::history::{Entry, Holder, Op, shown};
 
 /// The state of a single register or lock. The value of a lock is its holder's token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -12,6 +12,17 @@ pub(crate) struct State {
     pub(crate) owned: bool,
     /// Register: the highest fence of a write. Lock: the fence of the last acquisition.
     pub(crate) fence: u64,
+    /// The lock is held, and no answer has named its fence yet. `fence` is then the lowest possible one.
+    pub(crate) fence_is_open: bool,
+}
+
+impl State {
+    fn freed(self) -> Self {
+        Self {
+            fence: self.fence,
+            ..Self::default()
+        }
+    }
 }
 
 impl fmt::Display for State {
@@ -35,15 +46,13 @@ pub(crate) fn after(entry: &Entry, state: State) -> Option<State> {
         Op::Renew { token, held } => held
             .is_none_or(|held| held == (state.value == Some(token)))
             .then_some(state),
+        Op::Inspect(None) => state.value.is_none().then_some(state),
+        Op::Inspect(Some(holder)) | Op::AcquireMissed(holder) => held_by(holder, state),
         Op::Read(seen) => (seen == state.value).then_some(state),
-        Op::End(ending) if state.value == Some(ending) => Some(State {
-            value: None,
-            owned: false,
-            ..state
-        }),
+        Op::End(ending) if state.value == Some(ending) => Some(state.freed()),
         // The value is already gone. A certain expiry then changes nothing, and an optional one is not placed here.
         Op::End(_) => entry.is_certain().then_some(state),
-        Op::Write(_) | Op::Cas { .. } | Op::CasMissed { .. } => change(entry, state),
+        Op::Write(_) | Op::Cas { .. } | Op::CasMissed { .. } | Op::Incr { .. } => change(entry, state),
     }
 }
 
@@ -69,8 +78,23 @@ fn change(entry: &Entry, state: State) -> Option<State> {
                 .then(|| if swaps { put(new) } else { state })
         }
         Op::CasMissed { expected, found } => (found != expected && found == state.value).then_some(state),
+        Op::Incr { by, result } => {
+            let sum = state.value.unwrap_or(0).checked_add(by.get())?;
+            result.is_none_or(|result| result == sum).then(|| put(Some(sum)))
+        }
         _ => None,
     }
+}
+
+/// The first answer that names an open fence determines it.
+fn held_by(holder: Holder, state: State) -> Option<State> {
+    let token = state.value?;
+    let fence_fits = holder.fence == state.fence || state.fence_is_open && holder.fence > state.fence;
+    (fence_fits && holder.owner == state.owned.then_some(token)).then_some(State {
+        fence: holder.fence,
+        fence_is_open: false,
+        ..state
+    })
 }
 
 fn acquire(fence: Option<u64>, token: u32, owned: bool, took: Option<bool>, state: State) -> Option<State> {
@@ -83,11 +107,13 @@ fn acquire(fence: Option<u64>, token: u32, owned: bool, took: Option<bool>, stat
     }
     // If the client never learned its fence, assume the lowest possible one. The real fence may have been higher, but then later ones were
     // higher still.
+    let fence_is_open = fence.is_none();
     let fence = fence.unwrap_or(state.fence.saturating_add(1));
     (fence > state.fence).then_some(State {
         value: Some(token),
         owned,
         fence,
+        fence_is_open,
     })
 }
 
@@ -101,22 +127,21 @@ fn release(token: Option<u32>, freed: Option<bool>, state: State) -> Option<Stat
         return None;
     }
     if frees {
-        return Some(State {
-            value: None,
-            owned: false,
-            ..state
-        });
+        return Some(state.freed());
     }
     Some(state)
 }
 
-/// True for an operation that leaves every state unchanged, given its answer.
+/// True for an operation that leaves every state unchanged, given its answer. One that names a holder may still determine an open fence,
+/// which only restricts what can follow.
 pub(crate) fn changes_nothing(entry: &Entry) -> bool {
     entry.refused_below.is_some()
         || matches!(
             entry.op,
             Op::Read(_)
                 | Op::CasMissed { .. }
+                | Op::AcquireMissed(_)
+                | Op::Inspect(_)
                 | Op::Renew { .. }
                 | Op::Cas {
                     swapped: Some(false),

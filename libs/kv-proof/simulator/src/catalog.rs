@@ -70,6 +70,8 @@ pub const TEETH: &[Catalogued] = &[
     protocol(Tooth::SleeperRemembers, &["ring-absent"], true),
     protocol(Tooth::MovedWithoutLearning, &["ring-drivers"], true),
     protocol(Tooth::UnpreparedWhileJoint, &["ring-promises"], false),
+    protocol(Tooth::RetryReturnsCurrentCount, &["counters", "ring-counters"], true),
+    protocol(Tooth::InspectionWithoutWriteBack, &["inspections"], true),
     shell(ShellTooth::PromiseNotPersisted, &["crashes"], false),
     shell(
         ShellTooth::AckBeforeFsync,

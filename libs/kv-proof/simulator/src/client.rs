@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use linearizability::{Entry, NEVER, Op};
+use linearizability::{Entry, Holder, NEVER, Op};
 use register::change::{Answer, Command, Expect};
 use register::proposer::turns::{Began, Change};
 use register::proposer::{Consistency, Operation, Outcome, Retry};
@@ -119,13 +119,18 @@ impl World<'_> {
         let mut entry = Entry::new(client_no, key_no, now, NEVER, op);
         entry.fence = fence;
         self.operations += 1;
-        let is_change = !matches!(op, Op::Read(_));
+        let is_change = !command.is_read();
         let place = self.history().len();
         self.history().push(entry);
         if let Some(ttl_ms) = ends_after_ms {
             let from = now + (ttl_ms * US_PER_MS).saturating_sub(CLOCKS_APART_US);
-            self.history()
-                .push(Entry::new(client_no, key_no, from, NEVER, Op::End(number)));
+            // A counter keeps its expiry while its value changes, so for the checker it may be deleted whatever its value is.
+            let end = if self.is_counter(key) {
+                Op::Write(None)
+            } else {
+                Op::End(number)
+            };
+            self.history().push(Entry::new(client_no, key_no, from, NEVER, end));
         }
         let call = Call {
             client: small(client),
@@ -143,6 +148,10 @@ impl World<'_> {
         };
         let id = self.calls().insert(call);
         self.ask(id, client);
+    }
+
+    fn is_counter(&self, key: usize) -> bool {
+        self.kind.work.incr > 0 && !self.placements[key].is_lock
     }
 
     fn ask(&mut self, id: Id, client: usize) {
@@ -178,7 +187,7 @@ impl World<'_> {
         }
         let turns = self.kind.turns;
         let Some(call) = self.calls().get(id) else { return };
-        if turns && call.command != Command::Get {
+        if turns && !call.command.is_read() {
             let (key, change) = (call.key, Change::new(call.command.clone(), call.retry()));
             self.take_turn(front, key, id, change);
         } else {
@@ -218,9 +227,19 @@ impl World<'_> {
         let place = call.entry as usize;
         match outcome {
             // The entry stays pending: an earlier attempt may have acquired a lock that has ended since. The answer only describes the
-            // current state.
+            // current state, as an inspection does.
             Outcome::Answered {
-                answer: Answer::LockHeld { .. } | Answer::NotRenewed,
+                answer: Answer::LockHeld { owner, fence, .. },
+                ..
+            } if was_tried_before => {
+                let op = Op::Inspect(fence.map(|fence| holder(owner.as_deref(), fence)));
+                let Entry {
+                    client, key, called, ..
+                } = self.history()[place];
+                self.history().push(Entry::new(client, key, called, now, op));
+            }
+            Outcome::Answered {
+                answer: Answer::NotRenewed,
                 ..
             } if was_tried_before => {}
             Outcome::Answered { answer, .. } => {
@@ -240,7 +259,7 @@ impl World<'_> {
             // The entry stays pending for ever: the operation may take effect at any time, or never.
             Outcome::Unavailable { .. } | Outcome::Unknown { .. } | Outcome::Corrupt { .. } => {
                 self.unknown += 1;
-                if matches!(self.history()[place].op, Op::Read(_)) {
+                if call.command.is_read() {
                     self.history()[place].called = NEVER;
                 }
             }
@@ -262,12 +281,15 @@ impl World<'_> {
             Op::Read(_) | Op::Write(_) | Op::CasMissed { .. } => true,
             Op::Cas { swapped, .. } => *swapped == Some(true),
             Op::Acquire { took, .. } => *took == Some(true),
-            Op::Release { .. } | Op::Renew { .. } | Op::End(_) => false,
+            Op::Incr { result, .. } => result.is_some(),
+            Op::AcquireMissed(_) | Op::Inspect(_) | Op::Release { .. } | Op::Renew { .. } | Op::End(_) => false,
         };
         if keep {
             self.clients[client].seen[key] = LastSeen { value, version };
         }
+        // A counter may have the same value several times.
         if self.kind.is_judged()
+            && !self.is_counter(key)
             && let (Some(number), Some(version)) = (value, version)
             && let Err(other) = self.versions.agree(number, version)
         {
@@ -324,9 +346,17 @@ fn record_answer(entry: &mut Entry, command: &Command, answer: &Answer) -> Optio
             entry.fence = Some(*fence);
             (Some(*token), None)
         }
-        (Op::Acquire { took, .. }, Answer::LockHeld { .. }) => {
-            *took = Some(false);
+        (Op::Acquire { .. }, Answer::LockHeld { owner, fence, .. }) => {
+            entry.op = Op::AcquireMissed(holder(owner.as_deref(), (*fence)?));
             (None, None)
+        }
+        (Op::Inspect(seen), Answer::Inspected { holder: found, .. }) => {
+            *seen = found.as_ref().map(|found| holder(found.owner.as_deref(), found.fence));
+            (None, None)
+        }
+        (Op::Incr { result, .. }, Answer::Incremented { value, version }) => {
+            *result = Some(u32::try_from(*value).ok()?);
+            (*result, Some(*version))
         }
         (Op::Release { freed, .. }, Answer::Released(yes)) => {
             *freed = Some(*yes);
@@ -343,6 +373,12 @@ fn record_answer(entry: &mut Entry, command: &Command, answer: &Answer) -> Optio
         _ => return None,
     };
     Some(told)
+}
+
+/// An owner is named by the number of its token. Any other name becomes 0, which is no token.
+pub(crate) fn holder(owner: Option<&str>, fence: u64) -> Holder {
+    let owner = owner.map(|name| name.parse().unwrap_or(0));
+    Holder { owner, fence }
 }
 
 /// Whether the command has a precondition that this version does not meet.

@@ -670,6 +670,45 @@ impl Kind {
             turns: true,
             ..Self::DEFAULT
         },
+        Self {
+            name: "counters",
+            about: "increments whose answers are lost are sent again: each counts once, and returns the value that it made",
+            keys: (1, 2),
+            calls: (3, 10),
+            work: Work::COUNTERS,
+            always: "ludr",
+            nemeses: "cis",
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "busy-counters",
+            about: "many clients count in turns, some with a fence or an expiry, faster than a lineage remembers",
+            keys: (1, 2),
+            clients: (4, 8),
+            calls: (5, 14),
+            work: Work {
+                fence_per_mille: 100,
+                ttl_per_mille: 50,
+                batch_per_mille: 100,
+                ..Work::COUNTERS
+            },
+            nemeses: "ludcpirsakwb",
+            turns: true,
+            ..Self::DEFAULT
+        },
+        Self {
+            name: "inspections",
+            about: "locks that end by themselves are inspected all the time",
+            keys: (1, 2),
+            calls: (4, 12),
+            work: Work {
+                lock_ttl_ms: 3_000,
+                ..Work::INSPECTIONS
+            },
+            always: "lud",
+            nemeses: "cikrs",
+            ..Self::DEFAULT
+        },
     ];
 
     /// The kind with this name.

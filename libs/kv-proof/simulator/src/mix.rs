@@ -1,5 +1,6 @@
 //! Draws the operations of clients at random.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use linearizability::Op;
@@ -39,12 +40,22 @@ const DELETE: Command = Command::Delete {
     fence: None,
 };
 
+/// Values that are written to a counter are this far apart, so that increments do not reach the next one.
+const COUNTER_SPACING: u32 = 10_000;
+
 impl World<'_> {
     /// Draws an operation. `number` has not been used before; `seen` is what the client remembers of the key.
     pub(crate) fn choose(&mut self, key: usize, number: u32, seen: LastSeen) -> NextCall {
+        let work = self.kind.work;
         if self.placements[key].is_lock {
+            // Kinds without inspections draw nothing here, so their pinned seeds keep their worlds.
+            if work.inspect_per_mille > 0 && self.rng.per_mille(work.inspect_per_mille) {
+                return NextCall::new(Op::Inspect(None), Command::Inspect);
+            }
             self.choose_lock(number, seen)
-        } else if self.rng.per_mille(self.kind.work.write_if_per_mille) {
+        } else if work.incr > 0 {
+            self.choose_counter(number, seen)
+        } else if self.rng.per_mille(work.write_if_per_mille) {
             self.choose_write_if(number, seen)
         } else {
             self.choose_data(number, seen)
@@ -98,6 +109,35 @@ impl World<'_> {
             chosen.consistency = Consistency::One;
         }
         chosen
+    }
+
+    fn choose_counter(&mut self, number: u32, seen: LastSeen) -> NextCall {
+        let work = self.kind.work;
+        let fence = self.rng.per_mille(work.fence_per_mille).then(|| self.draw_fence());
+        let ttl_ms = self.rng.per_mille(work.ttl_per_mille).then_some(work.ttl_ms);
+        let start = number * COUNTER_SPACING;
+        let value: Arc<str> = start.to_string().into();
+        let weights = [work.get, work.delete, work.cas, work.put, work.incr];
+        let (op, command) = match draw(self.rng.below(u64::from(weights.iter().sum::<u32>())), &weights) {
+            0 => return NextCall::new(Op::Read(None), Command::Get),
+            1 => return NextCall::new(Op::Write(None), DELETE),
+            2 => return cas(seen, start, value, false, None),
+            3 => (Op::Write(Some(start)), Command::Put { value, ttl_ms, fence }),
+            _ => {
+                let by = NonZeroU32::MIN.saturating_add(2 * u32::from(self.rng.per_mille(300)));
+                let increment = Command::Increment {
+                    by: by.get().into(),
+                    ttl_ms,
+                    fence,
+                };
+                (Op::Incr { by, result: None }, increment)
+            }
+        };
+        NextCall {
+            fence,
+            ends_after_ms: ttl_ms,
+            ..NextCall::new(op, command)
+        }
     }
 
     /// A condition that only one value meets is a compare-and-swap for the checker. One that many values meet is a write, or a read if it
@@ -175,7 +215,7 @@ impl World<'_> {
                 let owned = dice % 2 == 0;
                 let acquire = Command::Acquire {
                     token: self.arena.text(number),
-                    owner: owned.then(|| self.arena.text(0)),
+                    owner: owned.then(|| self.arena.text(number)),
                     ttl_ms,
                 };
                 let op = Op::Acquire {

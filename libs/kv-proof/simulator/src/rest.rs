@@ -1,9 +1,11 @@
 //! The end of a world: there are no more faults, and all records have to reach their final places.
 
 use linearizability::{Entry, Op};
+use register::change::LockHolder;
 use register::ring::Stage;
 use register::{Ballot, State};
 
+use crate::client::holder;
 use crate::time::US_PER_MS;
 use crate::work::LONG_TTL_MS;
 use crate::world::{Trouble, World, small};
@@ -151,9 +153,8 @@ impl World<'_> {
                 .and_then(|record| record.state.as_ref());
             let value = state.and_then(|state| state.value.as_ref());
             let op = if place.is_lock {
-                // The state of a lock cannot be observed without changing it. A renewal with an unknown token is refused whether the lock
-                // is free or not.
-                continue;
+                let found = state.and_then(LockHolder::of);
+                Op::Inspect(found.map(|found| holder(found.owner.as_deref(), found.fence)))
             } else {
                 Op::Read(value.and_then(|text| text.parse().ok()))
             };

@@ -75,7 +75,7 @@ fn short(ballot: Ballot) -> String {
 }
 
 fn state(state: &State) -> String {
-    let lineage: Vec<String> = state.lineage.changes.iter().map(|(ballot, _)| short(*ballot)).collect();
+    let lineage: Vec<String> = state.lineage.remembered().map(|(ballot, _)| short(ballot)).collect();
     format!(
         "{} v{} f{} [since {}: {}]",
         state.value.as_deref().unwrap_or("∅"),

@@ -121,7 +121,7 @@ impl OkAnswer {
 }
 
 impl LockAnswer {
-    /// The answer to an acquire or a renewal.
+    /// The answer to an acquire or a renewal. An inspection that finds a holder counts as a rejected acquire.
     ///
     /// # Errors
     /// See [`AnswerError`].
@@ -138,9 +138,24 @@ impl LockAnswer {
                 ..until(true, expires_at_ms, expires_in_ms)
             },
             Answer::LockHeld {
+                owner,
+                fence,
                 expires_at_ms,
                 expires_in_ms,
-            } => until(false, expires_at_ms, expires_in_ms),
+                ..
+            } => Self {
+                owner: owner.map(|owner| owner.to_string()),
+                fence,
+                ..until(false, expires_at_ms, expires_in_ms)
+            },
+            Answer::Inspected {
+                holder: Some(holder),
+                expires_in_ms,
+            } => Self {
+                owner: holder.owner.map(|owner| owner.to_string()),
+                fence: Some(holder.fence),
+                ..until(false, holder.expires_at_ms, expires_in_ms)
+            },
             Answer::Renewed {
                 expires_at_ms,
                 expires_in_ms,
@@ -164,7 +179,7 @@ fn until(ok: bool, expires_at_ms: u64, expires_in_ms: u64) -> LockAnswer {
     clippy::cast_precision_loss,
     reason = "exact to the millisecond for the next 285,000 years"
 )]
-fn seconds(ms: u64) -> f64 {
+pub(crate) fn seconds(ms: u64) -> f64 {
     ms as f64 / 1_000.0
 }
 

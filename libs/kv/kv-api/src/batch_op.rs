@@ -9,7 +9,7 @@ use crate::bodies::Version;
 use crate::received::{Operation, ReceivedOp};
 use crate::token::Token;
 #[cfg(doc)]
-use crate::{AcquireQuery, CasBody, MAX_BATCH_OPS, PutBody, REQUEST_ID_HEADER, ReleaseQuery, RequestName};
+use crate::{AcquireQuery, CasBody, IncrRequest, MAX_BATCH_OPS, PutBody, REQUEST_ID_HEADER, ReleaseQuery, RequestName};
 
 /// Body of `POST /kv/batch`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -96,6 +96,20 @@ pub enum BatchOp {
         #[serde(skip_serializing_if = "Option::is_none")]
         fence: Option<u64>,
     },
+    /// `POST /kv/incr`
+    Incr {
+        /// The key.
+        key: String,
+        /// As in [`IncrRequest`].
+        #[serde(skip_serializing_if = "Option::is_none")]
+        by: Option<i64>,
+        /// As in [`IncrRequest`].
+        #[serde(skip_serializing_if = "Option::is_none")]
+        ttl_sec: Option<f64>,
+        /// As in [`IncrRequest`].
+        #[serde(skip_serializing_if = "Option::is_none")]
+        fence: Option<u64>,
+    },
     /// `DELETE /kv/{key}`
     Delete {
         /// The key.
@@ -130,9 +144,11 @@ impl BatchOp {
     #[must_use]
     pub fn target(&self) -> (&str, bool) {
         match self {
-            Self::Get { key } | Self::Put { key, .. } | Self::Cas { key, .. } | Self::Delete { key, .. } => {
-                (key, false)
-            }
+            Self::Get { key }
+            | Self::Put { key, .. }
+            | Self::Cas { key, .. }
+            | Self::Incr { key, .. }
+            | Self::Delete { key, .. } => (key, false),
             Self::Lock { key, .. } | Self::Unlock { key, .. } => (key, true),
         }
     }
@@ -159,6 +175,12 @@ impl<'de> Deserialize<'de> for NamedOp {
                     fence: body.fence,
                 }
             }
+            Operation::Incr(body) => BatchOp::Incr {
+                key: body.key,
+                by: body.by,
+                ttl_sec: body.ttl_sec,
+                fence: body.fence,
+            },
             Operation::Delete(key, query) => BatchOp::Delete {
                 key,
                 version: query.version,
@@ -225,6 +247,8 @@ mod tests {
             r#"{"op":"cas","key":"k","old":{"a":[1]},"new":"x"}"#,
             r#"{"op":"cas","key":"k","version":null,"new":{"a":[1,2.5]},"fence":1,"request_id":"r"}"#,
             r#"{"op":"cas","key":"k","version":"v","new":0}"#,
+            r#"{"op":"incr","key":"k"}"#,
+            r#"{"op":"incr","key":"k","by":-9223372036854775808,"ttl_sec":2.5,"fence":7,"request_id":"r"}"#,
             r#"{"op":"delete","key":"k"}"#,
             r#"{"op":"delete","key":"k","version":"v"}"#,
             r#"{"op":"lock","key":"k","ttl_sec":1.5,"owner":"me"}"#,

@@ -5,8 +5,11 @@
 mod answers;
 mod batch_op;
 mod bodies;
+mod counter;
 mod export;
+mod holders;
 mod lock;
+mod prefix;
 mod received;
 mod request;
 mod ring;
@@ -19,8 +22,13 @@ pub use serde_json::value::RawValue;
 pub use answers::{AnswerError, stored_value};
 pub use batch_op::{BatchAnswer, BatchBody, BatchOp, NamedBatchBody, NamedOp};
 pub use bodies::*;
+pub use counter::{DEFAULT_INCREMENT, IncrAnswer, IncrRequest};
 pub use export::{ExportItem, ExportPage, ExportQuery};
-pub use lock::{AcquireQuery, LockAnswer, OkAnswer, ReleaseQuery, RenewQuery};
+pub use lock::{
+    AcquireQuery, LockAnswer, LockChange, LockPage, LockStatus, LocksQuery, OkAnswer, ReleaseQuery, RenewQuery,
+    WaitingAcquireQuery,
+};
+pub use prefix::{CountAnswer, CountQuery, DeletePrefixAnswer, DeletePrefixFailure, DeletePrefixQuery};
 pub use received::{CasRequest, DeleteQuery, IgnoredField, Operation, ReceivedBatch, ReceivedOp};
 pub use request::{ParseRequestNameError, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
 pub use ring::{

@@ -11,6 +11,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::bodies::{CasBody, PutBody, Version, given};
+use crate::counter::IncrRequest;
 use crate::lock::{AcquireQuery, ReleaseQuery};
 use crate::rules::MAX_BATCH_OPS;
 use crate::schema::{Key, RequestId, TtlSec};
@@ -111,6 +112,8 @@ pub enum Operation {
     Put(String, PutBody),
     /// `POST /kv/cas`
     Cas(CasRequest),
+    /// `POST /kv/incr`
+    Incr(IncrRequest),
     /// `DELETE /kv/{key}`
     Delete(String, DeleteQuery),
     /// `POST /lock/acquire/{key}`
@@ -124,9 +127,11 @@ impl Operation {
     #[must_use]
     pub fn target(&self) -> (&str, bool) {
         match self {
-            Self::Get(key) | Self::Put(key, _) | Self::Cas(CasRequest { key, .. }) | Self::Delete(key, _) => {
-                (key, false)
-            }
+            Self::Get(key)
+            | Self::Put(key, _)
+            | Self::Cas(CasRequest { key, .. })
+            | Self::Incr(IncrRequest { key, .. })
+            | Self::Delete(key, _) => (key, false),
             Self::Lock(name, _) | Self::Unlock(name, _) => (name, true),
         }
     }
@@ -138,6 +143,7 @@ impl Operation {
             Self::Get(_) => &["op", "key", "request_id"],
             Self::Put(..) => &["op", "key", "value", "ttl_sec", "fence", "request_id"],
             Self::Cas(_) => &["op", "key", "old", "version", "new", "ttl_sec", "fence", "request_id"],
+            Self::Incr(_) => &["op", "key", "by", "ttl_sec", "fence", "request_id"],
             Self::Delete(..) => &["op", "key", "version", "fence", "request_id"],
             Self::Lock(..) => &["op", "key", "ttl_sec", "owner", "request_id"],
             Self::Unlock(..) => &["op", "key", "token", "request_id"],
@@ -155,6 +161,7 @@ enum OpSchema {
     Get(InBatch<()>),
     Put(InBatch<PutBody>),
     Cas(InBatch<CasRequest>),
+    Incr(InBatch<IncrRequest>),
     Delete(InBatch<DeleteQuery>),
     Lock(InBatch<AcquireQuery>),
     Unlock(InBatch<ReleaseQuery>),
@@ -199,6 +206,7 @@ enum Kind {
     Get,
     Put,
     Cas,
+    Incr,
     Delete,
     Lock,
     Unlock,
@@ -259,6 +267,12 @@ impl RawFields {
                 old: self.take_raw::<E>("old")?.filter(|old| old.get() != "null"),
                 version: self.take_given("version")?,
                 new: self.take_raw::<E>("new")?.ok_or_else(|| E::missing_field("new"))?,
+                ttl_sec: self.take("ttl_sec")?,
+                fence: self.take("fence")?,
+            }),
+            Kind::Incr => Operation::Incr(IncrRequest {
+                key,
+                by: self.take("by")?,
                 ttl_sec: self.take("ttl_sec")?,
                 fence: self.take("fence")?,
             }),
@@ -335,7 +349,7 @@ mod tests {
     fn the_schema_of_an_operation_has_the_fields_that_are_read() {
         let schema = schemars::schema_for!(OpSchema).to_value();
         let variants = schema["oneOf"].as_array().unwrap();
-        assert_eq!(variants.len(), 6);
+        assert_eq!(variants.len(), 7);
         for variant in variants {
             let op = json!({"op": variant["properties"]["op"]["const"], "key": "k", "value": 1, "new": 1});
             let read: ReceivedOp = serde_json::from_str(&op.to_string()).unwrap();

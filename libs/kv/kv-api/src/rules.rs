@@ -1,6 +1,7 @@
 //! The limits of the API, and the rules for keys, names and times to live.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
@@ -16,6 +17,8 @@ pub const DEFAULT_SCAN_LIMIT: usize = 100;
 pub const MAX_SCAN_LIMIT: usize = 1_000;
 /// Time to live of a lock when none is asked for, in seconds.
 pub const DEFAULT_LOCK_TTL_SEC: f64 = 30.0;
+/// Longest `wait_sec` of an acquisition, in seconds.
+pub const MAX_LOCK_WAIT_SEC: f64 = 60.0;
 /// Longest time to live of a value or a lock, in seconds: ten years.
 pub const MAX_TTL_SEC: f64 = 315_360_000.0;
 /// Longest `owner` or `token`, in bytes.
@@ -44,6 +47,9 @@ pub enum ApiRuleError {
     /// A time to live that is not above zero, not finite, or too long.
     #[error("ttl_sec: {0} is out of range; a number of seconds above 0 and at most {MAX_TTL_SEC} is expected")]
     Ttl(String),
+    /// A time to wait for a lock that is negative, not finite, or too long.
+    #[error("wait_sec: {0} is out of range; a number of seconds from 0 to {MAX_LOCK_WAIT_SEC} is expected")]
+    Wait(String),
     /// An owner or token that is too long.
     #[error("{field}: it has {bytes} bytes; at most {MAX_OWNER_BYTES} are allowed")]
     LongName {
@@ -110,6 +116,16 @@ pub fn ttl_ms(ttl_sec: f64) -> Result<u64, ApiRuleError> {
     } else {
         Err(ApiRuleError::Ttl(ttl_sec.to_string()))
     }
+}
+
+/// Checks the time that an acquisition may wait, in seconds.
+///
+/// # Errors
+/// [`ApiRuleError::Wait`].
+pub fn lock_wait(wait_sec: f64) -> Result<Duration, ApiRuleError> {
+    let wait = Duration::try_from_secs_f64(wait_sec).ok();
+    wait.filter(|_| (0.0..=MAX_LOCK_WAIT_SEC).contains(&wait_sec))
+        .ok_or_else(|| ApiRuleError::Wait(wait_sec.to_string()))
 }
 
 /// Checks an owner or a token.

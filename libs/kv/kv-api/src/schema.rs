@@ -33,3 +33,8 @@ pub struct Attempt(#[schemars(pattern("^[1-9][0-9]{0,8}$"))] pub String);
 #[derive(Debug, JsonSchema)]
 #[schemars(inline)]
 pub struct Fence(#[schemars(range(max = u64::MAX))] pub u64);
+
+/// A signed integer of 64 bits.
+#[derive(Debug, JsonSchema)]
+#[schemars(inline)]
+pub struct Count(#[schemars(range(min = i64::MIN, max = i64::MAX))] pub i64);

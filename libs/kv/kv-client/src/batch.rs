@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::client::{Put, Swap, Versioned};
 use crate::transport::{Effect, failure};
-use crate::{KvError, Put as PutOutcome};
+use crate::{Incr, KvError, Put as PutOutcome};
 
 /// The result of one operation of a batch.
 #[derive(Debug, Clone)]
@@ -19,6 +19,8 @@ pub enum OpResult {
     Put(Put),
     /// `cas`.
     Cas(Swap),
+    /// `incr`.
+    Incr(Incr),
     /// `delete`: the key is gone. This is also the result if it did not exist.
     Deleted,
     /// `delete` with a version: the value has a different version, so it was not deleted.
@@ -44,6 +46,7 @@ impl OpResult {
             Self::Got(_) | Self::Deleted => true,
             Self::Put(outcome) => matches!(outcome, PutOutcome::Done(_)),
             Self::Cas(outcome) => matches!(outcome, Swap::Done(_)),
+            Self::Incr(outcome) => matches!(outcome, Incr::Done { .. }),
             Self::Lock(answer) => answer.ok,
             Self::Unlocked(ok) => *ok,
             Self::DeleteRefused { .. } | Self::NotRun | Self::Failed(_) => false,
@@ -155,6 +158,7 @@ fn answer(op: &BatchOp, what: &str, result: &RawValue) -> Result<OpResult, KvErr
                 }
             }
         }
+        BatchOp::Incr { .. } => OpResult::Incr(Incr::of(what, parse(what, result)?)?),
         BatchOp::Lock { .. } => OpResult::Lock(parse(what, result)?),
         BatchOp::Unlock { .. } => OpResult::Unlocked(parse::<OkAnswer>(what, result)?.ok),
     })
@@ -169,6 +173,7 @@ fn name(op: &BatchOp) -> &'static str {
         BatchOp::Get { .. } => "get",
         BatchOp::Put { .. } => "put",
         BatchOp::Cas { .. } => "cas",
+        BatchOp::Incr { .. } => "incr",
         BatchOp::Delete { .. } => "delete",
         BatchOp::Lock { .. } => "lock",
         BatchOp::Unlock { .. } => "unlock",

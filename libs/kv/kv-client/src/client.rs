@@ -14,11 +14,8 @@ use serde::de::DeserializeOwned;
 use serde_json::value::to_raw_value;
 
 use crate::batch::{OpResult, effect, got, typed};
-use crate::transport::{Effect, Transport, named};
+use crate::transport::{Effect, NONE, Transport, named, no_such_call};
 use crate::{KeyRange, KvError, Options, op};
-
-/// No body.
-const NONE: Option<&()> = None;
 
 /// Smallest page size for a range. A range rarely has more keys than expected, and one request should be enough for them.
 const RANGE_PAGE_MIN: usize = 16;
@@ -68,7 +65,7 @@ pub struct PutOptions {
 }
 
 impl PutOptions {
-    fn ttl_sec(&self) -> Result<Option<f64>, KvError> {
+    pub(crate) fn ttl_sec(&self) -> Result<Option<f64>, KvError> {
         let ttl_sec = self.ttl.as_ref().map(Duration::as_secs_f64);
         ttl_sec.map(kv_api::ttl_ms).transpose()?;
         Ok(ttl_sec)
@@ -160,6 +157,12 @@ impl Kv {
     pub fn unless_half_restored(self) -> Self {
         self.transport.checks_restore.store(true, Ordering::Relaxed);
         self
+    }
+
+    /// The number of kvfronts that this client chooses from.
+    #[must_use]
+    pub fn kvfronts(&self) -> usize {
+        self.transport.fronts.in_order().count()
     }
 
     /// Reads `key`; `None` when it is absent.
@@ -441,7 +444,15 @@ impl Kv {
     /// # Errors
     /// See [`KvError`]; never [`KvError::Unknown`].
     pub async fn export(&self, after: &str) -> Result<ExportPage, KvError> {
-        let path = format!("/export?after={}", encode_key(after));
+        self.export_prefix("", after).await
+    }
+
+    /// Like [`Self::export`], for the keys that start with `prefix`. The role `kv:PREFIX` is enough for it.
+    ///
+    /// # Errors
+    /// See [`KvError`]; never [`KvError::Unknown`].
+    pub async fn export_prefix(&self, prefix: &str, after: &str) -> Result<ExportPage, KvError> {
+        let path = format!("/export?prefix={}&after={}", encode_key(prefix), encode_key(after));
         let answer = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
         answer.ok_or_else(|| no_such_call("GET /export"))
     }
@@ -565,13 +576,6 @@ fn path_of(key: &str) -> Result<String, KvError> {
     Ok(format!("/kv/{}", encode_key(key)))
 }
 
-fn raw<T: Serialize + ?Sized>(key: &str, value: &T) -> Result<Box<RawValue>, KvError> {
+pub(crate) fn raw<T: Serialize + ?Sized>(key: &str, value: &T) -> Result<Box<RawValue>, KvError> {
     to_raw_value(value).map_err(|error| KvError::invalid(format!("value for {key:?} is no JSON: {error}")))
-}
-
-fn no_such_call(what: &str) -> KvError {
-    KvError::Rejected {
-        status: 404,
-        detail: format!("{what}: the server does not know this call"),
-    }
 }

@@ -1,4 +1,4 @@
-//! Typed client of the KV API: get, put, cas, batch, scan, watch and locks.
+//! Typed client of the KV API: get, put, cas, batch, scan, watch, counters, locks, leaders and registrations.
 //!
 //! What callers can rely on:
 //! - Every error says what happened to the operation: either nothing was changed ([`KvError::Unavailable`], [`KvError::Unreachable`],
@@ -7,19 +7,26 @@
 //!   list is tried. With [`Options::write_retries`] writes carry a name and are retried, and still take effect only once. Reads (get, scan,
 //!   health) are retried a few times. All retries use backoff and jitter.
 //! - Later calls avoid a kvfront that falls silent or answers 503.
-//! - Every call ends within a bounded time: [`Options::request_timeout`], or about twice that with retries.
+//! - Every call ends within a bounded time: [`Options::request_timeout`], or about twice that with retries. Waiting for a
+//!   lock and working through a prefix add their own time.
 //! - One unreadable record never hides the others: scans report errors per item.
 //!
 //! The feature `testing` adds `testing::FakeKv`, an in-memory server with the same API, for tests of programs that use this client.
 
+mod acquire;
 mod batch;
 mod client;
+mod counter;
 mod error;
 mod fronts;
+mod leader;
 mod lock;
+mod lock_status;
 pub mod op;
 mod options;
+mod prefix;
 mod range;
+mod registration;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
@@ -33,14 +40,19 @@ pub const DEFAULT_URL: &str = "http://127.0.0.1:9000";
 /// The key that exists while `dronedispatch restore` has not finished.
 pub const RESTORE_UNFINISHED: &str = "restore:unfinished";
 
+pub use acquire::{Acquisition, Holder, LockRequest};
 pub use batch::OpResult;
 pub use client::{BadItem, Expected, Kv, Page, Put, PutOptions, Swap, Versioned, key_of};
+pub use counter::Incr;
 pub use error::KvError;
 pub use http_client::{Credentials, bearer};
-pub use kv_api::{BatchOp, RawValue, Version};
+pub use kv_api::{BatchOp, LockChange, LockPage, LockStatus, RawValue, Version};
+pub use leader::{Leader, LeaderEvent, LeaderWatch};
 pub use lock::{Acquired, Held, LockGuard};
 pub use options::Options;
+pub use prefix::{InterruptedDelete, Progress};
 pub use range::KeyRange;
+pub use registration::{Refreshed, Registration};
 pub use watch::{Change, Watch, WatchEvent};
 
 /// Checks a `KV_URL` without connecting.

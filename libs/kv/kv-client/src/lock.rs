@@ -3,12 +3,10 @@
 use std::time::{Duration, Instant};
 
 use http_client::Method;
-use kv_api::{LockAnswer, OkAnswer, Token, check_key, check_name, encode_key, ttl_ms};
+use kv_api::{LockAnswer, OkAnswer, Token, encode_key, ttl_ms};
 
-use crate::{Kv, KvError};
-
-/// No body.
-const NONE: Option<&()> = None;
+use crate::transport::NONE;
+use crate::{Acquisition, Kv, KvError, LockRequest};
 
 /// The outcome of a call of [`Kv::lock`].
 #[derive(Debug)]
@@ -58,42 +56,35 @@ impl Kv {
     /// released with its token. After [`KvError::Unknown`] the lock may be held without anybody knowing its token, until `ttl` is over.
     ///
     /// # Errors
-    /// See [`KvError`]. It is no error if somebody else holds the lock.
+    /// See [`KvError`]. It is no error if somebody else holds the lock; [`Self::acquire`] can wait for it, and says who it is.
     pub async fn lock(&self, name: &str, owner: &str, ttl: Duration) -> Result<Acquired, KvError> {
-        check_key(name)?;
-        check_name("owner", owner)?;
-        let ttl_sec = checked_ttl_sec(ttl)?;
-        let path = format!(
-            "/lock/acquire/{}?ttl_sec={ttl_sec}&owner={}",
-            encode_key(name),
-            encode_key(owner)
-        );
-        let asked = Instant::now();
-        let answer: LockAnswer = self.write(Method::POST, &path, NONE).await?;
-        if !answer.ok {
-            let expires_in = answer
-                .expires_in_sec
-                .and_then(|sec| Duration::try_from_secs_f64(sec).ok());
-            return Ok(Acquired::No(Held { expires_in }));
-        }
-        let (Some(token), Some(fence)) = (answer.token, answer.fence) else {
-            return Err(KvError::decode(
-                &format!("lock {name:?}"),
-                "ok, but without token and fence",
-            ));
+        let request = LockRequest {
+            name,
+            owner,
+            ttl,
+            wait: Duration::ZERO,
         };
-        Ok(Acquired::Yes(LockGuard {
-            kv: self.clone(),
-            name: name.to_owned(),
-            token,
-            fence,
-            expires: asked + ttl,
-            released: false,
-        }))
+        Ok(match self.acquire(request).await? {
+            Acquisition::Granted(guard) => Acquired::Yes(guard),
+            Acquisition::Held(holder) => Acquired::No(Held {
+                expires_in: holder.expires_in,
+            }),
+        })
     }
 }
 
 impl LockGuard {
+    pub(crate) fn new(kv: Kv, name: String, token: Token, fence: u64, expires: Instant) -> Self {
+        Self {
+            kv,
+            name,
+            token,
+            fence,
+            expires,
+            released: false,
+        }
+    }
+
     /// The lock's name.
     #[must_use]
     pub fn name(&self) -> &str {
@@ -159,13 +150,13 @@ impl Drop for LockGuard {
     }
 }
 
-async fn release(kv: &Kv, name: &str, token: &str) -> Result<bool, KvError> {
+pub(crate) async fn release(kv: &Kv, name: &str, token: &str) -> Result<bool, KvError> {
     let path = format!("/lock/release/{}?token={}", encode_key(name), encode_key(token));
     let answer: OkAnswer = kv.write(Method::POST, &path, NONE).await?;
     Ok(answer.ok)
 }
 
-fn checked_ttl_sec(ttl: Duration) -> Result<f64, KvError> {
+pub(crate) fn checked_ttl_sec(ttl: Duration) -> Result<f64, KvError> {
     let ttl_sec = ttl.as_secs_f64();
     ttl_ms(ttl_sec)?;
     Ok(ttl_sec)

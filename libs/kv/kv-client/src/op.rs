@@ -46,6 +46,17 @@ pub fn cas<T: Serialize + ?Sized>(
     })
 }
 
+/// Adds `by` to the integer in `key`.
+#[must_use]
+pub fn incr(key: impl Into<String>, by: i64) -> BatchOp {
+    BatchOp::Incr {
+        key: key.into(),
+        by: Some(by),
+        ttl_sec: None,
+        fence: None,
+    }
+}
+
 /// Deletes `key`, whatever it holds.
 #[must_use]
 pub fn delete(key: impl Into<String>) -> BatchOp {

@@ -1,7 +1,10 @@
 //! The client against the fake server, and against connections that break.
 
+mod counting;
 mod exact;
 mod failover;
+mod locks;
+mod registration;
 mod secrets;
 
 use std::time::{Duration, Instant};

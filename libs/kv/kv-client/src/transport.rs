@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use http_client::{Client, Credentials, Error, Method, Response, StatusCode, Url};
-use kv_api::{ErrorBody, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
+use kv_api::{ErrorBody, KEY_NOT_FOUND, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RequestName};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trace::{Context, Kind, Span};
@@ -14,11 +14,18 @@ use trace::{Context, Kind, Span};
 use crate::fronts::Fronts;
 use crate::{KvError, Options, RESTORE_UNFINISHED};
 
+mod slow;
+
 /// A stream without data for this long counts as broken: the server sends a sign of life every 10 s.
 const STREAM_SILENCE: Duration = Duration::from_secs(25);
 
 /// Longest part of an error answer that is quoted in an error's text, in characters.
 const MAX_DETAIL_CHARS: usize = 500;
+
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// No body.
+pub(crate) const NONE: Option<&()> = None;
 
 /// The effect of a request. It decides what a failure after sending means, and whether the request may be sent again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,13 +47,61 @@ struct Attempt {
     number: u32,
     /// The trace that the call belongs to, if any.
     context: Context,
+    /// How long the server may work or wait, beyond the time of an ordinary request.
+    extra_time: Duration,
 }
 
-/// An answer with status 2xx or 404; neither is a failure of the exchange.
+impl Attempt {
+    fn first(name: Option<RequestName>, context: Context) -> Self {
+        Self {
+            name,
+            number: 1,
+            context,
+            extra_time: Duration::ZERO,
+        }
+    }
+}
+
+/// A response. Callers get only those with status 2xx or 404; neither is a failure of the exchange.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
     pub(crate) body: Vec<u8>,
+    /// A time before the attempt that got this response was sent.
+    pub(crate) sent_at: Instant,
+}
+
+impl Answer {
+    /// Whether this is a 404 for the path, which says nothing about a key.
+    fn is_unknown_route(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND
+            && !serde_json::from_slice::<ErrorBody>(&self.body).is_ok_and(|body| body.detail == KEY_NOT_FOUND)
+    }
+
+    /// Parses the response of a route that never returns 404 if the server has it.
+    pub(crate) fn parsed<A: DeserializeOwned>(&self, what: &str) -> Result<A, KvError> {
+        if self.status == StatusCode::NOT_FOUND {
+            return Err(no_such_call(what));
+        }
+        serde_json::from_slice(&self.body).map_err(|error| KvError::decode(what, error))
+    }
+}
+
+/// A failed attempt.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) error: KvError,
+    /// The body of the error response; empty if none arrived.
+    pub(crate) body: Vec<u8>,
+}
+
+impl From<KvError> for Failure {
+    fn from(error: KvError) -> Self {
+        Self {
+            error,
+            body: Vec::new(),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -93,7 +148,7 @@ impl Transport {
         }))
     }
 
-    /// Sends a request for `path` (with query). Returns the parsed answer for 2xx, or `None` for 404.
+    /// Sends a request for `path` (with query). Returns the parsed answer for 2xx, or `None` for an absent key.
     pub(crate) async fn call<A: DeserializeOwned>(
         &self,
         effect: Effect,
@@ -122,7 +177,7 @@ impl Transport {
         method: &'a Method,
         path: &'a str,
         body: Option<Vec<u8>>,
-    ) -> Pin<Box<dyn Future<Output = Result<Answer, KvError>> + Send + 'a>> {
+    ) -> BoxFuture<'a, Result<Answer, KvError>> {
         Box::pin(async move {
             self.check_restore().await?;
             let name = match effect {
@@ -130,11 +185,7 @@ impl Transport {
                 Effect::Read | Effect::NamedBatch => None,
             };
             let mut span = called(method, path);
-            let attempt = Attempt {
-                name,
-                number: 1,
-                context: span.context().clone(),
-            };
+            let attempt = Attempt::first(name, span.context().clone());
             let what = named(method, path);
             let answer = self.with_retries(effect, attempt, method, path, body, &what).await;
             answer.inspect_err(|error| span.failed(error))
@@ -147,11 +198,7 @@ impl Transport {
             return Ok(());
         }
         let path = format!("/kv/{RESTORE_UNFINISHED}");
-        let attempt = Attempt {
-            name: None,
-            number: 1,
-            context: Context::default(),
-        };
+        let attempt = Attempt::first(None, Context::default());
         let what = named(&Method::GET, &path);
         let answer = Box::pin(self.with_retries(Effect::Read, attempt, &Method::GET, &path, None, &what)).await?;
         if answer.status != StatusCode::NOT_FOUND {
@@ -186,9 +233,9 @@ impl Transport {
         let mut lost: Option<KvError> = None;
         loop {
             let error = match self.once(effect, &attempt, method, path, body.clone(), what).await {
-                Err(error) if error.is_outage() => error,
+                Err(Failure { error, .. }) if error.is_outage() => error,
                 // The refusal does not say whether an earlier attempt with unknown outcome took effect.
-                Err(error) => return Err(lost.unwrap_or(error)),
+                Err(Failure { error, .. }) => return Err(lost.unwrap_or(error)),
                 Ok(answer) => return Ok(answer),
             };
             let wait = backoff.mul_f64(rand::random_range(0.5..1.5));
@@ -215,11 +262,14 @@ impl Transport {
         path: &str,
         body: Option<Vec<u8>>,
         what: &str,
-    ) -> Result<Answer, KvError> {
+    ) -> Result<Answer, Failure> {
         let body = body.map(bytes::Bytes::from);
         let mut unreachable = Vec::new();
         for (front, base) in self.fronts.in_order() {
-            let mut request = self.http.request(method.clone(), format!("{base}{path}"));
+            let mut request = self
+                .http
+                .request(method.clone(), format!("{base}{path}"))
+                .timeout(self.options.request_timeout.saturating_add(attempt.extra_time));
             if let Some(body) = &body {
                 request = request
                     .header(http_client::header::CONTENT_TYPE, "application/json")
@@ -236,26 +286,40 @@ impl Transport {
                     request = request.header(name, value);
                 }
             }
-            let sent = self.fronts.waiting_for(front, request.send()).await;
+            let sent_at = Instant::now();
+            let sent = if attempt.extra_time.is_zero() {
+                self.fronts.waiting_for(front, request.send()).await
+            } else {
+                // Silence is expected here, and no reason to leave the kvfront.
+                request.send().await
+            };
             if sent.as_ref().is_err_and(|error| !matches!(error, Error::Invalid(_))) {
                 self.fronts.note_silence(front);
             }
             match sent {
                 Ok(response) => {
-                    let answer = self.read(effect, response, path, what).await;
-                    if answer.as_ref().is_err_and(KvError::is_outage) {
+                    let answer = self.read(effect, response, sent_at, path, what).await;
+                    if answer.as_ref().is_err_and(|failure| failure.error.is_outage()) {
                         self.fronts.note_refusal(front);
+                    }
+                    if answer.as_ref().is_ok_and(Answer::is_unknown_route) {
+                        let detail = format!(
+                            "{}; is the URL {base} right, and is that kvfront up to date?",
+                            unknown_route(what)
+                        );
+                        return Err(KvError::Rejected { status: 404, detail }.into());
                     }
                     return answer;
                 }
                 Err(Error::Connect(why)) => unreachable.push(format!("{base}: {why}")),
-                Err(Error::Invalid(why)) => return Err(KvError::invalid(format!("{what}: {why}"))),
-                Err(error) => return Err(lost(effect, what, base, &error)),
+                Err(Error::Invalid(why)) => return Err(KvError::invalid(format!("{what}: {why}")).into()),
+                Err(error) => return Err(lost(effect, what, base, &error).into()),
             }
         }
         Err(KvError::Unreachable {
             detail: format!("{what}: {}", unreachable.join("; ")),
-        })
+        }
+        .into())
     }
 
     /// Requests `path` from one kvfront after the other until one answers, and returns its number and its answer as a stream.
@@ -264,21 +328,18 @@ impl Transport {
         let what = named(&Method::GET, path);
         let mut last = None;
         for (front, base) in self.fronts.in_order() {
+            let sent_at = Instant::now();
             let opening = self
                 .fronts
                 .waiting_for(front, self.streams.get(format!("{base}{path}")).send());
             let opened = tokio::time::timeout(self.options.request_timeout, opening).await;
             let error = match opened.unwrap_or(Err(Error::Timeout)) {
                 Ok(response) if response.status().is_success() => return Ok((front, response)),
-                Ok(response) => match self.read(Effect::Read, response, path, &what).await {
+                Ok(response) => match self.read(Effect::Read, response, sent_at, path, &what).await {
                     // This kvfront has too many watchers or is not ready; another one may be.
-                    Err(error) if error.is_retryable() => error,
-                    Err(error) => return Err(error),
-                    Ok(answer) => {
-                        let status = answer.status.as_u16();
-                        let detail = format!("{what}: the server does not know this call");
-                        return Err(KvError::Rejected { status, detail });
-                    }
+                    Err(Failure { error, .. }) if error.is_retryable() => error,
+                    Err(Failure { error, .. }) => return Err(error),
+                    Ok(_) => return Err(no_such_call(&what)),
                 },
                 Err(error) => lost(Effect::Read, &what, base, &error),
             };
@@ -292,19 +353,23 @@ impl Transport {
         self.options.max_answer_bytes
     }
 
-    async fn read(&self, effect: Effect, response: Response, path: &str, what: &str) -> Result<Answer, KvError> {
+    async fn read(
+        &self,
+        effect: Effect,
+        response: Response,
+        sent_at: Instant,
+        path: &str,
+        what: &str,
+    ) -> Result<Answer, Failure> {
         let status = response.status();
         let limit = self.options.max_answer_bytes;
         let body = response.beginning(limit.saturating_add(1)).await;
         let body = body.map_err(|error| lost(effect, what, "while the answer was coming", &error))?;
         if body.len() > limit {
-            return Err(KvError::decode(
-                what,
-                format_args!("the answer is longer than {limit} bytes"),
-            ));
+            return Err(KvError::decode(what, format_args!("the answer is longer than {limit} bytes")).into());
         }
         if status.is_success() || status == StatusCode::NOT_FOUND {
-            return Ok(Answer { status, body });
+            return Ok(Answer { status, body, sent_at });
         }
         // Some proxies quote the URL in their error pages.
         let text = String::from_utf8_lossy(&body);
@@ -312,13 +377,26 @@ impl Transport {
             Some((_, query)) if !query.is_empty() => text.replace(query, "…"),
             _ => text.into_owned(),
         };
-        Err(failure(effect, what, status, text.as_bytes()))
+        let error = failure(effect, what, status, text.as_bytes());
+        Err(Failure { error, body })
     }
 }
 
 /// The name of a call in errors, logs and traces. It leaves out the query, which may contain a lock's token.
 pub(crate) fn named(method: &Method, path: &str) -> String {
     format!("{method} {}", without_query(path))
+}
+
+/// The error for a route that the server lacks, such as a kvfront of an earlier release.
+pub(crate) fn no_such_call(what: &str) -> KvError {
+    KvError::Rejected {
+        status: 404,
+        detail: unknown_route(what),
+    }
+}
+
+fn unknown_route(what: &str) -> String {
+    format!("{what}: the server does not know this call")
 }
 
 fn without_query(path: &str) -> &str {

@@ -1,10 +1,10 @@
-//! Watching keys: the feed of `GET /watch`, which resumes after an interruption.
+//! Watching keys and locks: the feeds of `GET /watch` and `GET /locks/watch`, which resume after an interruption.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use http_client::Response;
-use kv_api::{RawValue, Version, WatchChange, WatchGap, encode_key};
+use kv_api::{LockChange, RawValue, Version, WatchChange, WatchGap, encode_key};
 use tokio::time::{Instant, sleep_until};
 
 use crate::transport::Transport;
@@ -17,9 +17,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// An event of a [`Watch`].
 #[derive(Debug, Clone)]
-pub enum WatchEvent {
-    /// A key has changed.
-    Change(Change),
+pub enum WatchEvent<C = Change> {
+    /// A key or a lock has changed.
+    Change(C),
     /// The feed is alive. The first event of a watch is of this kind; all later changes are reported.
     Alive,
     /// Changes of any key may have been missed. Read again what you need; the feed continues from here.
@@ -41,21 +41,28 @@ pub struct Change {
     pub version: Version,
 }
 
-/// A feed of the changes of all keys with a common prefix.
+/// A feed of the changes of all keys, or all locks, with a common prefix.
 ///
 /// It gives the guarantees of `GET /watch` in the KV API: no change of a key is missed without a [`WatchEvent::Gap`], and the changes of a
 /// key never go backwards. After an interruption the feed continues where it stopped, at any kvfront that answers.
 #[derive(Debug)]
-pub struct Watch {
+pub struct Watch<C = Change> {
     transport: Arc<Transport>,
+    route: &'static str,
+    /// Parses the data of a `change` event.
+    parse: Parse<C>,
     prefix: String,
     /// Id of the last event.
     after: Option<String>,
+    /// The reason of a gap that is reported once the feed is open again. A read before that could miss changes.
+    pending_gap: Option<String>,
     feed: Option<Feed>,
     pause: Duration,
     /// The feed is not opened before this time.
     not_before: Option<Instant>,
 }
+
+type Parse<C> = fn(&str) -> serde_json::Result<C>;
 
 /// An open stream.
 #[derive(Debug)]
@@ -70,10 +77,30 @@ impl Kv {
     /// Watches the keys that start with `prefix`, from the first event on. It connects at the first call of [`Watch::next`].
     #[must_use]
     pub fn watch(&self, prefix: &str) -> Watch {
+        self.feed("/watch", prefix, |data| {
+            let change: WatchChange = serde_json::from_str(data)?;
+            Ok(Change {
+                value: (!change.deleted).then_some(change.value),
+                key: change.key,
+                version: change.version,
+            })
+        })
+    }
+
+    /// Like [`Self::watch`], for the locks whose name starts with `prefix`. A renewal is a change too.
+    #[must_use]
+    pub fn watch_locks(&self, prefix: &str) -> Watch<LockChange> {
+        self.feed("/locks/watch", prefix, |data| serde_json::from_str(data))
+    }
+
+    fn feed<C>(&self, route: &'static str, prefix: &str, parse: Parse<C>) -> Watch<C> {
         Watch {
             transport: Arc::clone(&self.transport),
+            route,
+            parse,
             prefix: prefix.to_owned(),
             after: None,
+            pending_gap: None,
             feed: None,
             pause: FIRST_PAUSE,
             not_before: None,
@@ -81,22 +108,27 @@ impl Kv {
     }
 }
 
-impl Watch {
+impl<C> Watch<C> {
     /// Waits for the next event, however long that takes. It is cancel-safe.
     ///
     /// # Errors
     /// The reason why the feed broke or could not be opened. The watch does not end: after a pause, the next call continues where the feed
     /// stopped.
-    pub async fn next(&mut self) -> Result<WatchEvent, KvError> {
+    pub async fn next(&mut self) -> Result<WatchEvent<C>, KvError> {
         let event = self.try_next().await;
         match &event {
             Ok(_) => self.pause = FIRST_PAUSE,
             Err(_) => self.broken(),
         }
-        event
+        // The first event of a new feed is its position, so the gap replaces no change.
+        event.map(|event| {
+            self.pending_gap
+                .take()
+                .map_or(event, |reason| WatchEvent::Gap { reason })
+        })
     }
 
-    async fn try_next(&mut self) -> Result<WatchEvent, KvError> {
+    async fn try_next(&mut self) -> Result<WatchEvent<C>, KvError> {
         let Some(Feed {
             response,
             lines,
@@ -108,26 +140,27 @@ impl Watch {
         };
         loop {
             if let Some(event) = lines.take() {
-                return read(&event, &mut self.after);
+                return read(&event, self.parse, &mut self.after)
+                    .map_err(|error| KvError::decode(&format!("GET {}", self.route), error));
             }
             let chunk = tokio::select! {
                 chunk = response.chunk() => chunk,
-                () = self.transport.fronts.left(*front, *opened_at) => return Err(unavailable("its kvfront does not answer")),
+                () = self.transport.fronts.left(*front, *opened_at) => return Err(unavailable(self.route, "its kvfront does not answer")),
             };
             match chunk {
                 Ok(Some(piece)) => lines.add(&piece, self.transport.max_answer_bytes())?,
-                Ok(None) => return Err(unavailable("it ended")),
-                Err(error) => return Err(unavailable(&error.to_string())),
+                Ok(None) => return Err(unavailable(self.route, "it ended")),
+                Err(error) => return Err(unavailable(self.route, &error.to_string())),
             }
         }
     }
 
     /// Opens the feed and returns its first event.
-    async fn open(&mut self) -> Result<WatchEvent, KvError> {
+    async fn open(&mut self) -> Result<WatchEvent<C>, KvError> {
         if let Some(at) = self.not_before {
             sleep_until(at).await;
         }
-        let mut path = format!("/watch?prefix={}", encode_key(&self.prefix));
+        let mut path = format!("{}?prefix={}", self.route, encode_key(&self.prefix));
         if let Some(after) = &self.after {
             path.push_str("&after=");
             path.push_str(&encode_key(after));
@@ -145,7 +178,8 @@ impl Watch {
             // No kvfront knows this position any more. Start at the current one and report a gap.
             Err(KvError::Rejected { detail, .. }) if self.after.is_some() => {
                 self.after = None;
-                Ok(WatchEvent::Gap { reason: detail })
+                self.pending_gap = Some(detail);
+                Box::pin(self.open()).await
             }
             Err(error) => Err(error),
         }
@@ -158,31 +192,23 @@ impl Watch {
     }
 }
 
-fn unavailable(why: &str) -> KvError {
+fn unavailable(route: &str, why: &str) -> KvError {
     KvError::Unavailable {
-        detail: format!("GET /watch: {why}"),
+        detail: format!("GET {route}: {why}"),
     }
 }
 
 /// Parses the event in `text` and sets `after` to its id.
-fn read(text: &str, after: &mut Option<String>) -> Result<WatchEvent, KvError> {
+fn read<C>(text: &str, parse: Parse<C>, after: &mut Option<String>) -> serde_json::Result<WatchEvent<C>> {
     let field = |name: &str| {
         text.lines()
             .find_map(|line| line.strip_prefix(name))
             .unwrap_or_default()
     };
-    let bad = |error: serde_json::Error| KvError::decode("GET /watch", error);
     let event = match field("event: ") {
-        "change" => {
-            let change: WatchChange = serde_json::from_str(field("data: ")).map_err(bad)?;
-            WatchEvent::Change(Change {
-                value: (!change.deleted).then_some(change.value),
-                key: change.key,
-                version: change.version,
-            })
-        }
+        "change" => WatchEvent::Change(parse(field("data: "))?),
         "gap" => WatchEvent::Gap {
-            reason: serde_json::from_str::<WatchGap>(field("data: ")).map_err(bad)?.reason,
+            reason: serde_json::from_str::<WatchGap>(field("data: "))?.reason,
         },
         _ => WatchEvent::Alive,
     };
@@ -211,7 +237,7 @@ impl Lines {
         self.taken = 0;
         if self.bytes.len() + piece.len() > max_bytes {
             return Err(KvError::decode(
-                "GET /watch",
+                "watch",
                 format_args!("an event is longer than {max_bytes} bytes"),
             ));
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts as _, Request};
-use kv_api::{AcquireQuery, RawValue, ReleaseQuery, RenewQuery};
+use kv_api::{AcquireQuery, RawValue, ReleaseQuery, RenewQuery, WaitingAcquireQuery};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use service::http::route::{Input, Route};
@@ -48,6 +48,11 @@ pub trait LockOptions: DeserializeOwned + Send {
 
 impl LockOptions for AcquireQuery {
     const NAMES: &[&str] = &["ttl_sec", "owner"];
+    const CALL: Call = Call::Acquire;
+}
+
+impl LockOptions for WaitingAcquireQuery {
+    const NAMES: &[&str] = &["ttl_sec", "owner", "wait_sec"];
     const CALL: Call = Call::Acquire;
 }
 

@@ -82,7 +82,7 @@ impl Checks {
     /// [`Self::unconditional`] for a batch and each of its operations.
     ///
     /// # Errors
-    /// Also 422 for an atomic batch.
+    /// Also 422 for an atomic batch, and for a lock that is to wait.
     pub fn batch(&self, batch: &ReceivedBatch) -> Result<(), ApiError> {
         if batch.atomic == Some(true) {
             let detail = "atomic: got true, but each operation of a batch takes effect on its own, so nothing was run; \
@@ -102,6 +102,12 @@ impl Checks {
                     return Err(ApiError::malformed(detail).with("field", "ops"));
                 }
                 let parent = format!("ops[{index}]");
+                if !field.is_null && call == Call::Acquire && field.name == "wait_sec" {
+                    let path = format!("{parent}.wait_sec");
+                    let detail =
+                        format!("{path}: a lock in a batch cannot wait, so nothing was run; use POST /lock/acquire");
+                    return Err(ApiError::invalid(detail).with("field", path));
+                }
                 if !field.is_null && call.is_limit(&field.name) {
                     let usage = format!("this operation takes {}", known.join(", "));
                     return Err(ignored_limit(&format!("{parent}.{}", field.name), &usage));

@@ -30,6 +30,16 @@ const CONDITION: Limit = Limit {
     ],
 };
 
+/// If one of these were ignored, an increment would add 1 instead, or pass a bound.
+#[rustfmt::skip]
+const AMOUNT: Limit = Limit {
+    names: &["amount", "delta", "value"],
+    synonyms: &[
+        "by", "n", "add", "inc", "incr", "incrby", "increment", "decr", "decrby", "decrement", "step", "count", "new", "initial", "start",
+        "default", "min", "minimum", "max", "maximum", "limit",
+    ],
+};
+
 const OWNER: Limit = Limit {
     names: &["owner"],
     synonyms: &["holder"],
@@ -74,14 +84,18 @@ fn is_variant(name: &str, known: &str) -> bool {
 pub enum Call {
     /// `GET /kv/{key}`
     Get,
-    /// `GET /kv`, `/export` and `/watch`
+    /// `GET /kv`, `/count`, `/export`, `/watch` and `/locks`
     List,
     /// `PUT /kv/{key}`
     Put,
     /// `POST /kv/cas`
     Cas,
+    /// `POST /kv/incr`
+    Incr,
     /// `DELETE /kv/{key}`
     Delete,
+    /// `DELETE /kv?prefix=`
+    DeletePrefix,
     /// `POST /kv/batch`
     Batch,
     /// `POST /lock/acquire/{key}`
@@ -98,6 +112,7 @@ impl Call {
             Operation::Get(_) => Self::Get,
             Operation::Put(..) => Self::Put,
             Operation::Cas(_) => Self::Cas,
+            Operation::Incr(_) => Self::Incr,
             Operation::Delete(..) => Self::Delete,
             Operation::Lock(..) => Self::Acquire,
             Operation::Unlock(..) => Self::Release,
@@ -109,7 +124,10 @@ impl Call {
         let limits: &[Limit] = match self {
             Self::Get => &[],
             Self::List => &[PREFIX],
+            // No list of names could be complete, and the damage of a wrong guess has no bound.
+            Self::DeletePrefix => return true,
             Self::Put | Self::Cas | Self::Delete => &[EXPIRY, CONDITION],
+            Self::Incr => &[EXPIRY, CONDITION, AMOUNT],
             Self::Batch => &[EXPIRY, CONDITION, ORDER],
             Self::Acquire => &[EXPIRY, CONDITION, OWNER],
             Self::Renew => &[EXPIRY],
@@ -117,7 +135,7 @@ impl Call {
         };
         let letters = name.chars().filter(|letter| letter.is_alphanumeric());
         let name: String = letters.take(NAME_MAX_CHARS).flat_map(char::to_lowercase).collect();
-        let is_write = matches!(self, Self::Put | Self::Cas | Self::Delete | Self::Batch);
+        let is_write = matches!(self, Self::Put | Self::Cas | Self::Incr | Self::Delete | Self::Batch);
         is_write && LOCK_CONDITIONS.contains(&name.as_str()) || limits.iter().any(|limit| limit.is_named(&name))
     }
 
@@ -128,7 +146,11 @@ impl Call {
             Self::List => "keys are selected by prefix in the query",
             Self::Put => "a put takes ttl_sec and fence in its body, and versions in If-Match and If-None-Match",
             Self::Cas => "a CAS takes old or version, ttl_sec and fence in its body",
+            Self::Incr => "an increment takes by, ttl_sec and fence in its body",
             Self::Delete => "a delete takes version and fence in its query",
+            Self::DeletePrefix => {
+                "a prefix delete takes only prefix and after; GET /count tells how many keys it would delete"
+            }
             Self::Batch => "a batch takes ordered in its body, and conditions and ttl_sec in each operation",
             Self::Acquire => "a lock takes ttl_sec and owner",
             Self::Renew => "a renewal takes token and ttl_sec",
@@ -150,6 +172,7 @@ mod tests {
             ),
             (Call::Put, "acquire release"),
             (Call::Cas, "odl old_value verison ver expected prevValue"),
+            (Call::Incr, "BY amount delta value step incr_by max version ttl"),
             (Call::Batch, "orderd order Atomic atomically transactional"),
             (Call::Release, "tokn owner"),
             (Call::List, "prefx prefixes perfix key"),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use axum::extract::{FromRequest, Request};
-use kv_api::{CasRequest, PutBody, RawValue, ReceivedBatch, ReceivedOp};
+use kv_api::{CasRequest, IncrRequest, PutBody, RawValue, ReceivedBatch, ReceivedOp};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use service::http::route::{Input, Route};
@@ -32,6 +32,10 @@ impl ChangeBody for PutBody {
 
 impl ChangeBody for CasRequest {
     const CALL: Call = Call::Cas;
+}
+
+impl ChangeBody for IncrRequest {
+    const CALL: Call = Call::Incr;
 }
 
 impl ChangeBody for ReceivedBatch {

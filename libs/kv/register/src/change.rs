@@ -4,16 +4,18 @@
 //! Time is the ballot's: an expiry becomes visible only by committing a tombstone whose ballot is at or after it, so two coordinators
 //! never disagree about it.
 
+mod counter;
 mod exact;
+mod holder;
 mod precondition;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 pub use self::exact::ExactJson;
+pub use self::holder::LockHolder;
+use self::holder::StoredHolder;
 pub use self::precondition::{Precondition, VersionSet};
 use crate::ballot::Ballot;
 use crate::state::{Lineage, RequestId, State};
@@ -81,9 +83,26 @@ pub enum Command {
         /// Time to live from the ballot on, milliseconds.
         ttl_ms: u64,
     },
+    /// Read who holds a lock.
+    Inspect,
+    /// Add to a signed 64-bit integer that is written without fraction or exponent. An absent value counts as 0.
+    Increment {
+        /// What is added.
+        by: i64,
+        /// Time to live from the ballot on, milliseconds, if the value was absent. An existing value keeps its expiry.
+        ttl_ms: Option<u64>,
+        /// Refused when lower than the fence the key has seen.
+        fence: Option<u64>,
+    },
 }
 
 impl Command {
+    /// True for a command that never changes anything: it takes no turn, and needs no prepare while a quorum agrees.
+    #[must_use]
+    pub const fn is_read(&self) -> bool {
+        matches!(self, Self::Get | Self::Inspect)
+    }
+
     /// True for a write that does not depend on the state: it can be accepted without a prepare.
     #[must_use]
     pub fn is_blind(&self) -> bool {
@@ -106,6 +125,7 @@ impl Command {
                 | Self::Delete { .. }
                 | Self::Cas { .. }
                 | Self::WriteIf { ttl_ms: None, .. }
+                | Self::Increment { ttl_ms: None, .. }
         )
     }
 }
@@ -170,6 +190,12 @@ pub enum Answer {
     },
     /// Somebody holds the lock.
     LockHeld {
+        /// An earlier attempt at this request took the lock, and has lost it since.
+        was_granted: bool,
+        /// The holder's name, if it gave one.
+        owner: Option<Arc<str>>,
+        /// The holder's fence. `None` if a [repeated] acquisition finds the lock free again.
+        fence: Option<u64>,
         /// When it ends, Unix milliseconds.
         expires_at_ms: u64,
         /// Time left at the ballot, milliseconds.
@@ -186,7 +212,38 @@ pub enum Answer {
     },
     /// The token holds no lock here.
     NotRenewed,
+    /// To an inspection.
+    Inspected {
+        /// `None` when the lock is free.
+        holder: Option<LockHolder>,
+        /// Time that the holder has left, milliseconds; 0 when the lock is free.
+        expires_in_ms: u64,
+    },
+    /// An increment took effect.
+    Incremented {
+        /// The value right after it.
+        value: i64,
+        /// Ballot of the change.
+        version: Ballot,
+    },
+    /// An increment found a value that is not a signed 64-bit integer.
+    NotAnInteger {
+        /// JSON text.
+        current: Arc<str>,
+    },
+    /// The result of an increment would not be a signed 64-bit integer.
+    Overflow {
+        /// The value found.
+        current: i64,
+        /// What was to be added.
+        by: i64,
+    },
+    /// From [`repeated`]: the lineage has the request, but no result for it. An engine reports an unknown outcome instead.
+    ResultForgotten,
 }
+
+/// The reason of the unknown outcome that stands for [`Answer::ResultForgotten`].
+pub const RESULT_FORGOTTEN: &str = "the key remembers an earlier attempt, but not the value that it returned";
 
 impl Answer {
     /// True when it tells the client that its command has changed something: then it must not be made twice.
@@ -199,6 +256,7 @@ impl Answer {
                 | Self::Locked { .. }
                 | Self::Renewed { .. }
                 | Self::Released(true)
+                | Self::Incremented { .. }
         )
     }
 }
@@ -212,12 +270,15 @@ pub struct Applied {
     pub answer: Answer,
 }
 
-/// What a lock's register holds, as JSON; expiry and fence are the state's own.
-#[derive(Debug, Serialize, Deserialize)]
-struct Holder {
-    token: Arc<str>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    owner: Option<Arc<str>>,
+/// The answer to a [read](Command::is_read) at `now_ms`. `live` is the state, unless it has expired.
+pub(crate) fn read(command: &Command, live: Option<&State>, now_ms: u64) -> Answer {
+    if *command == Command::Inspect {
+        return holder::inspected(live, now_ms);
+    }
+    match live.and_then(|state| Some((state.value.clone()?, state.version))) {
+        Some((value, version)) => Answer::Value { value, version },
+        None => Answer::Absent,
+    }
 }
 
 /// Applies `command` to `current` at `ballot`.
@@ -265,7 +326,9 @@ pub fn timeless_refusal(command: &Command, state: &State, request: RequestId) ->
 ///
 /// For a lock, the present state counts. An acquisition is answered with [`Answer::Locked`] only while the command's token still holds the
 /// lock, and a renewal with [`Answer::Renewed`] likewise. A lock that was taken and has ended since is answered with [`Answer::LockHeld`]:
-/// with the time that the present holder has left, or none when the lock is free. The client may then ask anew under a new id.
+/// with the present holder and the time that it has left, or none when the lock is free. The client may then ask anew under a new id.
+///
+/// An increment is answered with the value that it made, whatever the value is now.
 #[must_use]
 pub fn repeated(command: &Command, current: &State, made: Ballot, ballot: Ballot) -> Applied {
     let now_ms = ballot.time.unix_ms();
@@ -282,25 +345,23 @@ pub fn repeated(command: &Command, current: &State, made: Ballot, ballot: Ballot
     let expires_in_ms = expires_at_ms.saturating_sub(now_ms);
     let answer = match command {
         // A read changes nothing, and is in no lineage.
-        Command::Get => context.apply(command).answer,
+        Command::Get | Command::Inspect => read(command, live, now_ms),
         Command::Put { .. } | Command::Delete { .. } => Answer::Written { version: made },
         Command::Cas { .. } | Command::WriteIf { .. } => Answer::Swapped { version: made },
         Command::Acquire { token, .. } if context.is_held_by(token) => Answer::Locked {
             token: Arc::clone(token),
-            fence: current.fence,
+            fence: LockHolder::of(current).map_or(current.fence, |holder| holder.fence),
             expires_at_ms,
             expires_in_ms,
         },
-        Command::Acquire { .. } => Answer::LockHeld {
-            expires_at_ms,
-            expires_in_ms,
-        },
+        Command::Acquire { .. } => holder::rejected(live, now_ms, true),
         Command::Release { .. } => Answer::Released(true),
         Command::Renew { token, .. } if context.is_held_by(token) => Answer::Renewed {
             expires_at_ms,
             expires_in_ms,
         },
         Command::Renew { .. } => Answer::NotRenewed,
+        Command::Increment { .. } => counter::repeated(current, made),
     };
     let next = expired.then(|| context.next(None, None));
     Applied { next, answer }
@@ -333,10 +394,7 @@ struct Context<'a> {
 impl Context<'_> {
     fn apply(&self, command: &Command) -> Applied {
         match command {
-            Command::Get => self.unchanged(match self.value() {
-                Some((value, version)) => Answer::Value { value, version },
-                None => Answer::Absent,
-            }),
+            Command::Get | Command::Inspect => self.unchanged(read(command, self.live, self.now_ms)),
             Command::Put { value, ttl_ms, fence } => self.fenced(*fence, || {
                 let next = self.next(
                     Some(Arc::clone(value)),
@@ -366,6 +424,7 @@ impl Context<'_> {
             Command::Acquire { token, owner, ttl_ms } => self.acquire(token, owner.as_ref(), *ttl_ms),
             Command::Release { token } => self.release(token.as_deref()),
             Command::Renew { token, ttl_ms } => self.renew(token, *ttl_ms),
+            Command::Increment { by, ttl_ms, fence } => self.fenced(*fence, || self.increment(*by, *ttl_ms)),
         }
     }
 
@@ -382,26 +441,25 @@ impl Context<'_> {
     }
 
     fn acquire(&self, token: &Arc<str>, owner: Option<&Arc<str>>, ttl_ms: u64) -> Applied {
-        if let Some(held) = self.live {
-            let expires_at_ms = held.expires_at_ms.unwrap_or(u64::MAX);
-            return self.unchanged(Answer::LockHeld {
-                expires_at_ms,
-                expires_in_ms: expires_at_ms.saturating_sub(self.now_ms),
-            });
+        if self.live.is_some() {
+            return self.unchanged(holder::rejected(self.live, self.now_ms, false));
         }
         let expires_at_ms = self.now_ms.saturating_add(ttl_ms);
-        let holder = Holder {
-            token: Arc::clone(token),
-            owner: owner.cloned(),
-        };
-        let mut next = self.next(Some(to_json(&holder)), Some(expires_at_ms));
+        let mut fence = self.current.map_or(0, |state| state.fence);
         if !bites(Tooth::FenceStandsStill) {
             // Above the last one, and not below the clock, so that fences grow even past a collected tombstone.
-            next.fence = next.fence.saturating_add(1).max(self.now_ms);
+            fence = fence.saturating_add(1).max(self.now_ms);
         }
+        let holder = StoredHolder {
+            token: Arc::clone(token),
+            owner: owner.cloned(),
+            fence: Some(fence),
+        };
+        let mut next = self.next(Some(holder.to_json()), Some(expires_at_ms));
+        next.fence = fence;
         let answer = Answer::Locked {
             token: Arc::clone(token),
-            fence: next.fence,
+            fence,
             expires_at_ms,
             expires_in_ms: ttl_ms,
         };
@@ -452,13 +510,8 @@ impl Context<'_> {
         self.holder().is_some_and(|holder| *holder.token == *token)
     }
 
-    fn holder(&self) -> Option<Holder> {
-        let value = self.live?.value.as_ref()?;
-        // Only this module writes lock registers. One that cannot be read counts as held, by a holder that no token matches.
-        Some(serde_json::from_str(value).unwrap_or(Holder {
-            token: Arc::from(""),
-            owner: Some(Arc::from("?")),
-        }))
+    fn holder(&self) -> Option<StoredHolder> {
+        StoredHolder::of(self.live?)
     }
 
     fn fenced(&self, fence: Option<u64>, change: impl FnOnce() -> Applied) -> Applied {
@@ -512,11 +565,6 @@ fn meets(expect: &Expect, found: Option<&(Arc<str>, Ballot)>) -> bool {
             serde_json::from_str::<serde_json::Value>(text).is_ok_and(|found| json_equal(expected, &found))
         }
     }
-}
-
-fn to_json(holder: &Holder) -> Arc<str> {
-    // Two strings: writing them as JSON cannot fail.
-    serde_json::to_string(holder).unwrap_or_default().into()
 }
 
 /// Equality as existing scripts expect it: numbers by value (`80` equals `80.0`), objects without order.

@@ -14,7 +14,7 @@
 //! - [`membership`]: which nodes vote, and how a node rejoins after its disk was lost.
 //! - [`ring`]: how nodes join and leave while the keys are served.
 //! - [`hashing`]: where keys belong, and the hash tree that compares replicas.
-//! - [`scan`]: pages of scans.
+//! - [`scan`]: pages of scans. [`expiry`]: how coordinators learn of expired values.
 //! - [`teeth`]: deliberately wrong protocols, for the simulator only.
 //! - [`words`]: messages as readable text.
 //! - [`change`]: how a command turns one state into the next (CAS, locks, TTL), shared by proposer and the node-local API.
@@ -25,6 +25,7 @@ pub mod acceptor;
 pub mod ballot;
 pub mod change;
 pub mod collect;
+pub mod expiry;
 pub mod handover;
 pub mod hashing;
 pub mod lists;

@@ -1,5 +1,7 @@
 //! What a key holds, and what an acceptor keeps of it.
 
+mod results;
+
 use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
@@ -7,6 +9,7 @@ use std::sync::Arc;
 use serde::de::{self, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use self::results::is_result;
 use crate::ballot::{Ballot, HlcTime};
 use crate::hashing::digest_of;
 
@@ -130,7 +133,8 @@ pub struct Lineage {
     /// Every change after this ballot that is part of the state is in `changes`; of those up to it nothing is known. A blind write, which
     /// knows nothing of what it replaces, sets it to its own ballot. Dropping a change from the list raises it to that change's ballot.
     pub since: Ballot,
-    /// Oldest first, at most [`LINEAGE_MAX`] and none older than [`LINEAGE_KEEP_MS`] when the newest was made.
+    /// Oldest first, at most [`LINEAGE_MAX`] and none older than [`LINEAGE_KEEP_MS`] when the newest was made. An increment has one more
+    /// entry before it, for its [result](Self::result_of); [`Self::remembered`] leaves those out.
     pub changes: Vec<(Ballot, RequestId)>,
 }
 
@@ -159,23 +163,29 @@ impl Lineage {
     pub fn push(&mut self, ballot: Ballot, request: RequestId) {
         self.changes.push((ballot, request));
         let oldest_ms = ballot.time.unix_ms().saturating_sub(LINEAGE_KEEP_MS);
-        let too_old = self
-            .changes
-            .iter()
-            .take_while(|(made, _)| made.time.unix_ms() < oldest_ms)
-            .count();
-        let dropped = too_old.max(self.changes.len().saturating_sub(LINEAGE_MAX));
-        for (made, _) in self.changes.drain(..dropped) {
-            self.since = self.since.max(made);
+        let (mut left, mut dropped) = (self.remembered().count(), 0);
+        for entry @ (made, _) in &self.changes {
+            if left <= LINEAGE_MAX && made.time.unix_ms() >= oldest_ms {
+                break;
+            }
+            left -= usize::from(!is_result(entry));
+            dropped += 1;
+            self.since = self.since.max(*made);
         }
+        self.changes.drain(..dropped);
+    }
+
+    /// The changes, oldest first, without the entries for results.
+    pub fn remembered(&self) -> impl DoubleEndedIterator<Item = (Ballot, RequestId)> {
+        self.changes.iter().copied().filter(|entry| !is_result(entry))
     }
 
     /// The ballot at which this request's change was made, if it is among those remembered.
     #[must_use]
     pub fn made_by(&self, request: RequestId) -> Option<Ballot> {
-        let changes = self.changes.iter().rev();
+        let changes = self.remembered().rev();
         let mut its = changes.filter(|(_, by)| *by == request && *by != RequestId::NOBODY);
-        its.next().map(|(made, _)| *made)
+        its.next().map(|(made, _)| made)
     }
 
     /// The ballot of the blind write that this state descends from, if that write is still in `changes`.

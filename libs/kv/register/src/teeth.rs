@@ -95,11 +95,15 @@ pub enum Tooth {
     MovedWithoutLearning,
     /// While two lists vote, blind writes, reserved ballots and write-backs go without a prepare.
     UnpreparedWhileJoint,
+    /// A retried increment returns the counter's present value, and not the one that it made.
+    RetryReturnsCurrentCount,
+    /// An inspection of a lock does not write back what only some hold.
+    InspectionWithoutWriteBack,
 }
 
 impl Tooth {
     /// All of them.
-    pub const ALL: [Self; 42] = [
+    pub const ALL: [Self; 44] = [
         Self::EqualBallotPromised,
         Self::HintOverNewer,
         Self::ForgetWithoutFloor,
@@ -142,6 +146,8 @@ impl Tooth {
         Self::SleeperRemembers,
         Self::MovedWithoutLearning,
         Self::UnpreparedWhileJoint,
+        Self::RetryReturnsCurrentCount,
+        Self::InspectionWithoutWriteBack,
     ];
 }
 

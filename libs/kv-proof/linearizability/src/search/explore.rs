@@ -13,6 +13,7 @@ use std::collections::HashSet;
 
 use foldhash::fast::FixedState;
 
+use super::increments;
 use super::steps::{Step, Steps};
 use crate::history::{NEVER, Op, Time};
 use crate::model::{State, after};
@@ -259,7 +260,8 @@ impl Explorer {
         for i in 0..self.open.len() {
             let step = self.open[i];
             let of = &steps.all[step as usize];
-            if !of.pure
+            // An answer that names a holder may determine its fence.
+            if (!of.pure || of.entry.op.holder().is_some())
                 && (blind_too || !is_blind(of))
                 && let Some(to) = after(&of.entry, state)
                 && !steps.spoils(step as usize, state, to)
@@ -324,14 +326,17 @@ impl Explorer {
         if self.open.iter().any(|&other| notices(other as usize)) {
             return true;
         }
-        let mut other = steps.following(steps.optional_head());
-        while other != steps.optional_head() && steps.all[other].entry.called <= first_return {
-            if other != step && notices(other) {
+        let optional = steps.optional_until(first_return).filter(|&other| other != step);
+        let mut may_count_on = false;
+        for other in optional.clone() {
+            if steps.all[other].entry.is_open_increment() {
+                may_count_on = true;
+            } else if notices(other) {
                 return true;
             }
-            other = steps.following(other);
         }
-        false
+        let next = self.open.iter().map(|&other| other as usize).chain(optional);
+        may_count_on && increments::lead_somewhere(to, next.map(|other| &steps.all[other].entry))
     }
 }
 

@@ -27,6 +27,7 @@ impl FenceUse {
                     swapped: Some(true),
                     ..
                 }
+                | Op::Incr { .. }
                 | Op::Acquire { took: Some(true), .. }
         );
         entry.fence.filter(|_| raises).map(|fence| (Self::Raised, fence))

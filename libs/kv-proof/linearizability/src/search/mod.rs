@@ -4,6 +4,7 @@ mod explain;
 mod explore;
 mod fences;
 mod fingerprint;
+mod increments;
 mod steps;
 mod values;
 

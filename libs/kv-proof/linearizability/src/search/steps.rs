@@ -3,7 +3,7 @@
 use super::fences::{FenceUse, Fences};
 use super::fingerprint::fingerprint;
 use super::values::{ABSENT, NO_VALUE, Values};
-use crate::history::{Entry, ModelKind, NEVER, Op, Time};
+use crate::history::{Entry, Holder, ModelKind, NEVER, Op, Time};
 use crate::model::{State, changes_nothing};
 
 /// A set of up to this many operations is represented exactly, with one bit each. A larger one is represented by a fingerprint of as many
@@ -56,6 +56,10 @@ pub(super) struct Steps {
     /// For each value: the earliest time at which it may expire.
     ends: Vec<Time>,
     fences: Fences,
+    /// An increment may have made any value, so the counts of `makers` prove nothing.
+    has_open_increments: bool,
+    /// An answer names the fence of a holder.
+    names_holders: bool,
     /// The set of placed steps.
     placed: u128,
 }
@@ -81,6 +85,8 @@ impl Steps {
             }
         }
         self.fences.load(history, model);
+        self.has_open_increments = history.iter().any(Entry::is_open_increment);
+        self.names_holders = history.iter().any(|entry| entry.op.holder().is_some());
         self.count_names();
         if model == ModelKind::Register && !self.has_vague_failure() {
             self.drop_useless_options();
@@ -112,12 +118,21 @@ impl Steps {
             Op::Renew {
                 token,
                 held: Some(true),
-            } => self.values.number_of(Some(token)),
+            }
+            | Op::AcquireMissed(Holder { owner: Some(token), .. })
+            | Op::Inspect(Some(Holder { owner: Some(token), .. })) => self.values.number_of(Some(token)),
+            Op::Inspect(None) => ABSENT,
+            // Either of two values counts as 0.
+            Op::Incr { .. } => match entry.op.counted_from() {
+                None | Some(0) => NO_VALUE,
+                found => self.values.number_of(found),
+            },
             _ => NO_VALUE,
         };
         let makes = match entry.op {
             _ if changes_nothing(entry) => NO_VALUE,
             Op::Write(new) | Op::Cas { new, .. } => self.values.number_of(new),
+            Op::Incr { result: Some(made), .. } => self.values.number_of(Some(made)),
             Op::Acquire { token, .. } => self.values.number_of(Some(token)),
             Op::End(_) | Op::Release { .. } => ABSENT,
             _ => NO_VALUE,
@@ -160,6 +175,8 @@ impl Steps {
                     }
                     Some(value)
                 }
+                Op::Incr { .. } => entry.op.counted_from(),
+                Op::AcquireMissed(_) | Op::Inspect(_) => entry.op.holder().and_then(|holder| holder.owner),
                 Op::Write(_) | Op::Acquire { .. } | Op::Release { token: None, .. } => continue,
             };
             let number = self.values.number_of(named) as usize;
@@ -172,7 +189,8 @@ impl Steps {
         }
         for step in &mut self.all {
             let makes = step.makes as usize;
-            let nameless = makes != ABSENT as usize && self.named.get(makes) == Some(&0);
+            // An increment with an unknown result may have built on any value.
+            let nameless = makes != ABSENT as usize && self.named.get(makes) == Some(&0) && !self.has_open_increments;
             step.ends = self.ends.get(makes).copied().unwrap_or(NEVER);
             // If two operations write the same expiring value, they share one expiry. So they are not equivalent to those with an expiry of
             // their own.
@@ -281,6 +299,13 @@ impl Steps {
         self.next[step] as usize
     }
 
+    /// The remaining optional steps that were called by `time`.
+    pub(super) fn optional_until(&self, time: Time) -> impl Iterator<Item = usize> + Clone {
+        let head = self.optional_head();
+        std::iter::successors(Some(self.following(head)), |&step| Some(self.following(step)))
+            .take_while(move |&step| step != head && self.all[step].entry.called <= time)
+    }
+
     /// The set of placed steps. It is exact for up to [`EXACT_SET`] operations.
     pub(super) fn placed(&self) -> u128 {
         self.placed
@@ -342,7 +367,7 @@ impl Steps {
 
     /// True if `step` would replace a value that a remaining certain operation needs and that no remaining operation can write again.
     fn loses_a_needed_value(&self, step: usize, from: State, to: State) -> bool {
-        if from.value == to.value {
+        if from.value == to.value || self.has_open_increments {
             return false;
         }
         let Step { needs, makes, .. } = self.all[step];
@@ -355,13 +380,16 @@ impl Steps {
     pub(super) fn lack_a_value(&self) -> bool {
         let made = |(needed, makers): (&u32, &u32)| *needed == 0 || *makers > 0;
         // The first value is the absent one, which is there at the start.
-        !self.needed.iter().zip(&self.makers).skip(1).all(made)
+        !self.has_open_increments && !self.needed.iter().zip(&self.makers).skip(1).all(made)
     }
 
     /// True if the step has nothing left to remove: its value is not in `state`, and no remaining operation can write it again.
     pub(super) fn is_spent(&self, step: usize, state: State) -> bool {
         let removes = self.all[step].removes;
-        removes != NO_VALUE && self.makers[removes as usize] == 0 && self.values.number_of(state.value) != removes
+        removes != NO_VALUE
+            && !self.has_open_increments
+            && self.makers[removes as usize] == 0
+            && self.values.number_of(state.value) != removes
     }
 
     /// True if two steps that can both come next are interchangeable in every order from here on. They must be equal, or differ only in
@@ -376,8 +404,11 @@ impl Steps {
     }
 
     /// True if everything that can follow `worse` can also follow `better`: the states are equal, or `better` has a lower fence and no
-    /// refusal names the higher one.
+    /// refusal names the higher one. Where answers name a holder's fence, the lower one must also be open.
     pub(super) fn is_as_good(&self, better: State, worse: State) -> bool {
+        if self.names_holders && better.value.is_some() && !better.fence_is_open {
+            return better == worse;
+        }
         better.value == worse.value
             && better.owned == worse.owned
             && (better.fence == worse.fence || better.fence < worse.fence && !self.fences.refused_somebody(worse.fence))

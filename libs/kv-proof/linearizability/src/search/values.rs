@@ -23,6 +23,8 @@ impl Values {
                 Op::Read(value) | Op::Write(value) | Op::Release { token: value, .. } => (value, None),
                 Op::Cas { expected, new, .. } => (expected, new),
                 Op::CasMissed { found, .. } => (found, None),
+                Op::Incr { result, .. } => (result, entry.op.counted_from()),
+                Op::AcquireMissed(_) | Op::Inspect(_) => (entry.op.holder().and_then(|holder| holder.owner), None),
                 Op::End(value) | Op::Acquire { token: value, .. } | Op::Renew { token: value, .. } => {
                     (Some(value), None)
                 }

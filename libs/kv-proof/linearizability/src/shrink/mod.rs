@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use std::ops::Range;
 
 use crate::cut::known_at;
-use crate::history::{Entry, ModelKind, NEVER, Op, Time};
+use crate::history::{Entry, Holder, ModelKind, NEVER, Op, Time};
 use crate::model::changes_nothing;
 use crate::search::Checker;
 use crate::violation::ViolationKind;
@@ -21,7 +21,7 @@ const ATTEMPT_BUDGET_STEPS: u64 = 1_000_000;
 /// A short history of one key that is also wrong, and that proves the whole history wrong.
 ///
 /// It consists of operations of `history`, but some are weakened: an operation whose answer came after the mistake is pending, and a CAS
-/// may have become a plain write of its new value. A history that is correct or could not be decided is returned unchanged.
+/// or an increment may have become a plain write of its new value. A history that is correct or could not be decided is returned unchanged.
 #[must_use]
 pub fn shrink(history: &[Entry]) -> Vec<Entry> {
     let mut checker = Checker::with_budget(ATTEMPT_BUDGET_STEPS);
@@ -93,14 +93,17 @@ impl Shrinking {
         }
     }
 
-    /// Turns each successful CAS into a plain write of its new value. The expected value is then no longer needed, so the write of that
-    /// value can be removed.
+    /// Turns each successful CAS and increment into a plain write of its new value. The value before is then no longer needed, so the write
+    /// of that value can be removed.
     fn relax(&mut self) {
         for place in 0..self.shortest.len() {
             if let Op::Cas {
                 new,
                 swapped: Some(true),
                 ..
+            }
+            | Op::Incr {
+                result: new @ Some(_), ..
             } = self.shortest[place].op
             {
                 let mut other = self.shortest.clone();
@@ -145,21 +148,27 @@ fn leave_out_unnamed(left: &mut Vec<(usize, Entry)>, range: &Range<usize>) {
         if let Op::End(named) = entry.op {
             names.insert(Some(named));
         }
-        if let Op::Write(made) | Op::Cas { new: made, .. } = entry.op {
+        if let Some(found) = entry.op.counted_from() {
+            names.extend([Some(found), (found > 0).then_some(found)]);
+        }
+        if let Op::Write(made) | Op::Cas { new: made, .. } | Op::Incr { result: made, .. } = entry.op {
             makers.insert(made);
         }
     }
     let vague_failures = vague_failures(left);
+    let may_make_any = left.iter().any(|(_, entry)| entry.is_open_increment());
     let blind: Vec<Entry> = left.iter().map(|(_, entry)| *entry).filter(overwrites).collect();
     let removable = |entry: &Entry| match entry.op {
         _ if entry.fence.is_some_and(|fence| refusals.contains(&fence)) => false,
-        Op::Write(made) | Op::Cas { new: made, .. } => {
-            !names.contains(&made) && !is_noticed(entry.called, gone_by(entry, &blind), &vague_failures)
-        }
+        Op::Write(made)
+        | Op::Cas { new: made, .. }
+        | Op::Incr {
+            result: made @ Some(_), ..
+        } => !names.contains(&made) && !is_noticed(entry.called, gone_by(entry, &blind), &vague_failures),
         // An expiry can be removed if nothing wrote its value, or if no operation would notice that the value is gone.
         Op::End(value) => {
             let looked = names.contains(&None) || is_noticed(entry.called, NEVER, &vague_failures);
-            !makers.contains(&Some(value)) || !looked
+            !may_make_any && !makers.contains(&Some(value)) || !looked
         }
         _ => false,
     };
@@ -180,13 +189,19 @@ fn overwrites(entry: &Entry) -> bool {
     matches!(entry.op, Op::Write(_)) && entry.refused_below.is_none() && entry.is_certain()
 }
 
+/// The time by which the operation has taken effect, if it does at all. An answer that leaves the outcome unknown sets no limit.
+fn done_by(entry: &Entry) -> Time {
+    if entry.is_certain() { entry.returned } else { NEVER }
+}
+
 /// The time by which the value written by `entry` was certainly replaced.
 fn gone_by(entry: &Entry, blind: &[Entry]) -> Time {
-    let later = blind.iter().filter(|later| later.called > entry.returned);
+    let later = blind.iter().filter(|later| later.called > done_by(entry));
     later.map(|later| later.returned).min().unwrap_or(NEVER)
 }
 
-/// The times of the vague failures: operations that failed without saying what they found.
+/// The times of the vague failures: operations that failed without saying what they found. An increment with an unknown outcome and an
+/// answer that names a holder without owner count too, because they also depend on a value that they do not name.
 fn vague_failures(left: &[(usize, Entry)]) -> Vec<(Time, Time)> {
     let is_vague = |entry: &Entry| {
         entry.refused_below.is_none()
@@ -197,12 +212,17 @@ fn vague_failures(left: &[(usize, Entry)]) -> Vec<(Time, Time)> {
                     ..
                 } | Op::Acquire { took: Some(false), .. }
                     | Op::Release { freed: Some(false), .. }
+                    | Op::AcquireMissed(Holder { owner: None, .. })
+                    | Op::Inspect(Some(Holder { owner: None, .. }))
             )
     };
-    let vague_failures = left.iter().filter(|(_, entry)| entry.is_certain() && is_vague(entry));
-    vague_failures
-        .map(|(_, entry)| (entry.called, entry.returned))
-        .collect()
+    let times = |(_, entry): &(usize, Entry)| {
+        if entry.is_open_increment() {
+            return Some((entry.called, NEVER));
+        }
+        (entry.is_certain() && is_vague(entry)).then_some((entry.called, entry.returned))
+    };
+    left.iter().filter_map(times).collect()
 }
 
 fn is_noticed(from: Time, until: Time, vague_failures: &[(Time, Time)]) -> bool {
@@ -231,7 +251,7 @@ fn token_of(entry: &Entry) -> Option<u32> {
     match entry.op {
         Op::Acquire { token, .. } | Op::Renew { token, .. } | Op::End(token) => Some(token),
         Op::Release { token, .. } => token,
-        _ => None,
+        other => other.holder()?.owner,
     }
 }
 
@@ -244,7 +264,7 @@ fn held(left: &[(usize, Entry)], token: u32) -> (Time, Time) {
     };
     let acquires = || of_token().filter(|entry| matches!(entry.op, Op::Acquire { .. }));
     let from = acquires().map(|entry| entry.called).min().unwrap_or(NEVER);
-    let taken = acquires().map(|entry| entry.returned).max().unwrap_or(0);
+    let taken = acquires().map(done_by).max().unwrap_or(0);
     let released =
         of_token().filter(|entry| matches!(entry.op, Op::Release { freed: Some(true), .. }) && entry.called > taken);
     (from, released.map(|entry| entry.returned).min().unwrap_or(NEVER))

@@ -1,10 +1,12 @@
+use std::num::NonZeroU32;
+
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::without;
 use crate::check;
 use crate::cut::known_at;
-use crate::history::{Entry, ModelKind, NEVER, Op, Value};
+use crate::history::{Entry, Holder, ModelKind, NEVER, Op, Value};
 
 const SEEDS: u64 = 150_000;
 
@@ -14,7 +16,11 @@ fn value(rng: &mut StdRng) -> Value {
 
 fn register(rng: &mut StdRng) -> Op {
     let outcome = rng.random_bool(0.8).then(|| rng.random_bool(0.6));
-    match rng.random_range(0..8) {
+    match rng.random_range(0..10) {
+        8.. => Op::Incr {
+            by: NonZeroU32::MIN.saturating_add(rng.random_range(0..2)),
+            result: rng.random_bool(0.6).then(|| rng.random_range(1..4)),
+        },
         0 => Op::Read(value(rng)),
         1..4 => Op::Write(value(rng)),
         4..6 => Op::Cas {
@@ -33,7 +39,13 @@ fn register(rng: &mut StdRng) -> Op {
 fn lock(rng: &mut StdRng) -> Op {
     let outcome = rng.random_bool(0.8).then(|| rng.random_bool(0.7));
     let token = rng.random_range(1..4);
-    match rng.random_range(0..8) {
+    let holder = Holder {
+        owner: rng.random_bool(0.5).then_some(token),
+        fence: rng.random_range(1..4),
+    };
+    match rng.random_range(0..10) {
+        8 => Op::Inspect(rng.random_bool(0.7).then_some(holder)),
+        9 => Op::AcquireMissed(holder),
         0..4 => Op::Acquire {
             token,
             owned: rng.random_bool(0.5),
@@ -101,6 +113,9 @@ fn no_step_makes_a_right_history_wrong() {
                 new,
                 swapped: Some(true),
                 ..
+            }
+            | Op::Incr {
+                result: new @ Some(_), ..
             } = entry.op
             {
                 entry.op = Op::Write(new);

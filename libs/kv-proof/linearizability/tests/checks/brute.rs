@@ -1,12 +1,14 @@
 //! Compares the checker with one that tries every order, on short histories.
 
-use linearizability::{Entry, ModelKind, NEVER, Op, ViolationKind, check};
+use std::num::NonZeroU32;
+
+use linearizability::{Entry, Holder, ModelKind, NEVER, Op, ViolationKind, check};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::{Just, ProptestConfig, Strategy, any, prop_oneof, proptest};
 
-use crate::machine::Machine;
-use crate::workload::{LOCK, REGISTER, Workload, with_a_lie};
+use crate::machine::{Machine, unknown};
+use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_a_lie};
 
 /// Whether any order explains the history. It tries all of them.
 pub(crate) fn explained(history: &[Entry]) -> bool {
@@ -15,14 +17,7 @@ pub(crate) fn explained(history: &[Entry]) -> bool {
 }
 
 fn is_certain(entry: &Entry) -> bool {
-    let told = !matches!(
-        entry.op,
-        Op::Cas { swapped: None, .. }
-            | Op::Acquire { took: None, .. }
-            | Op::Release { freed: None, .. }
-            | Op::Renew { held: None, .. }
-    );
-    entry.returned != NEVER && (told || entry.refused_below.is_some())
+    entry.returned != NEVER && (!unknown(&entry.op) || entry.refused_below.is_some())
 }
 
 fn explained_from(history: &[&Entry], placed: &mut [bool], machine: Machine) -> bool {
@@ -38,14 +33,24 @@ fn explained_from(history: &[&Entry], placed: &mut [bool], machine: Machine) -> 
         if waits {
             return false;
         }
-        let Some(next) = machine.gave(history[i], is_certain(history[i])) else {
-            return false;
-        };
         placed[i] = true;
-        let explained = explained_from(history, placed, next);
+        let explained = with_any_fence(history[i], history).any(|entry| {
+            let next = machine.gave(&entry, is_certain(&entry));
+            next.is_some_and(|next| explained_from(history, placed, next))
+        });
         placed[i] = false;
         explained
     })
+}
+
+/// The entry; and if it is an acquisition whose fence is not known, also the same with each fence that an answer names.
+fn with_any_fence(entry: &Entry, history: &[&Entry]) -> impl Iterator<Item = Entry> {
+    let is_open = matches!(entry.op, Op::Acquire { .. }) && entry.fence.is_none();
+    let named = history.iter().filter_map(move |other| match other.op {
+        Op::Inspect(Some(holder)) | Op::AcquireMissed(holder) if is_open => Some(entry.fenced(holder.fence)),
+        _ => None,
+    });
+    std::iter::once(*entry).chain(named)
 }
 
 /// The checker's verdict.
@@ -82,6 +87,21 @@ fn lock_op() -> impl Strategy<Value = Op> {
     ]
 }
 
+fn counter_op() -> impl Strategy<Value = Op> {
+    let by = (0..2_u32).prop_map(|more| NonZeroU32::MIN.saturating_add(more));
+    let incr = (by, option::of(1..6_u32)).prop_map(|(by, result)| Op::Incr { by, result });
+    prop_oneof![6 => incr, 1 => (0..6_u32).prop_map(|value| Op::Read(Some(value))), 1 => Just(Op::Write(Some(0))), 5 => register_op()]
+}
+
+fn inspected_lock_op() -> impl Strategy<Value = Op> {
+    let holder = || (option::of(1..4_u32), 1..5_u64).prop_map(|(owner, fence)| Holder { owner, fence });
+    prop_oneof![
+        2 => option::weighted(0.7, holder()).prop_map(Op::Inspect),
+        1 => holder().prop_map(Op::AcquireMissed),
+        8 => lock_op(),
+    ]
+}
+
 fn history(op: impl Strategy<Value = Op>) -> impl Strategy<Value = Vec<Entry>> {
     let returned = prop_oneof![4 => (0..12_u64).prop_map(Some), 1 => Just(None)];
     let fence = option::weighted(0.4, 1..5_u64);
@@ -91,7 +111,7 @@ fn history(op: impl Strategy<Value = Op>) -> impl Strategy<Value = Vec<Entry>> {
         if !matches!(op, Op::Read(_) | Op::End(_)) {
             entry.fence = fence;
         }
-        if matches!(op, Op::Write(_) | Op::Cas { .. }) && entry.returned != NEVER {
+        if matches!(op, Op::Write(_) | Op::Cas { .. } | Op::Incr { .. }) && entry.returned != NEVER {
             entry.refused_below = refused;
         }
         entry
@@ -104,6 +124,16 @@ proptest! {
 
     #[test]
     fn any_history_of_a_register(history in history(register_op())) {
+        assert_eq!(judged(&history), explained(&history), "{history:#?}");
+    }
+
+    #[test]
+    fn any_history_of_a_counter(history in history(counter_op())) {
+        assert_eq!(judged(&history), explained(&history), "{history:#?}");
+    }
+
+    #[test]
+    fn any_history_of_an_inspected_lock(history in history(inspected_lock_op())) {
         assert_eq!(judged(&history), explained(&history), "{history:#?}");
     }
 
@@ -171,4 +201,34 @@ fn a_real_lock_and_one_that_lies() {
         ..small
     };
     compare(ending, 3_000);
+}
+
+#[test]
+fn a_real_counter_and_one_that_lies() {
+    let small = Workload {
+        operations: 7,
+        clients: 3,
+        unknown: 0.3,
+        ..COUNTER
+    };
+    compare(small, 2_000);
+    let mixed = Workload {
+        fenced: 0.4,
+        blind: 0.4,
+        ..small
+    };
+    compare(mixed, 2_000);
+    compare(Workload { missed: false, ..mixed }, 2_000);
+}
+
+#[test]
+fn a_real_inspected_lock_and_one_that_lies() {
+    let small = Workload {
+        operations: 7,
+        clients: 3,
+        unknown: 0.3,
+        ..INSPECTED_LOCK
+    };
+    compare(small, 2_000);
+    compare(Workload { ending: 0.5, ..small }, 1_000);
 }

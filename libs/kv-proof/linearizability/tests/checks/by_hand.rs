@@ -1,6 +1,8 @@
 //! Small histories with every kind of operation, correct and wrong.
 
-use linearizability::{Checker, Entry, ModelKind, NEVER, Op, Time, Value, ViolationKind, check};
+use std::num::NonZeroU32;
+
+use linearizability::{Checker, Entry, Holder, ModelKind, NEVER, Op, Time, Value, ViolationKind, check};
 
 use crate::brute::{explained, judged};
 
@@ -341,4 +343,69 @@ fn a_checker_forgets_what_it_judged_before() {
         let violation = checker.check(&bad).expect_err("wrong");
         assert_eq!((violation.order, violation.stuck), (vec![0], vec![1]));
     }
+}
+
+fn incr(by: u32, result: Option<u32>) -> Op {
+    let by = NonZeroU32::new(by).expect("not zero");
+    Op::Incr { by, result }
+}
+
+#[test]
+fn each_increment_counts_once_and_returns_its_own_value() {
+    right(&in_turn(&[incr(1, Some(1)), incr(2, Some(3)), Op::Read(Some(3))]));
+    right(&together(&[incr(1, Some(3)), incr(2, Some(2))]));
+    right(&in_turn(&[
+        Op::Write(Some(7)),
+        incr(1, Some(8)),
+        Op::Write(None),
+        incr(1, Some(1)),
+    ]));
+    // The same ticket twice, and one that was counted twice.
+    wrong(&together(&[incr(1, Some(1)), incr(1, Some(1))]));
+    wrong(&together(&[incr(1, Some(2)), incr(1, Some(2))]));
+    wrong(&in_turn(&[incr(1, Some(1)), Op::Read(Some(2))]));
+}
+
+#[test]
+fn increments_with_unknown_outcomes_count_at_most_once_each() {
+    for count in 1..10 {
+        let history = in_turn(&[incr(2, None), incr(2, None), incr(3, None), Op::Read(Some(count))]);
+        if [2, 3, 4, 5, 7].contains(&count) {
+            right(&history);
+        } else {
+            wrong(&history);
+        }
+    }
+}
+
+#[test]
+fn inspections_and_rejections_name_the_holder() {
+    let held = |owner, fence| Op::Inspect(Some(Holder { owner, fence }));
+    let after_acquiring = |owned, op| {
+        let took = Some(true);
+        let mut history = in_turn(&[Op::Acquire { token: 1, owned, took }, op]);
+        history[0].fence = Some(5);
+        history
+    };
+    right(&after_acquiring(true, held(Some(1), 5)));
+    right(&after_acquiring(
+        false,
+        Op::AcquireMissed(Holder { owner: None, fence: 5 }),
+    ));
+    for op in [held(Some(2), 5), held(None, 5), held(Some(1), 6), Op::Inspect(None)] {
+        wrong(&after_acquiring(true, op));
+    }
+    // The fence of an acquisition without an answer is known once it was seen.
+    right(&in_turn(&[acquire(1, None), held(None, 9), held(None, 9)]));
+    wrong(&in_turn(&[acquire(1, None), held(None, 9), held(None, 10)]));
+    let mut next = in_turn(&[
+        acquire(1, None),
+        held(None, 9),
+        release(None, true),
+        acquire(2, Some(true)),
+    ]);
+    next[3].fence = Some(9);
+    wrong(&next);
+    next[3].fence = Some(10);
+    right(&next);
 }

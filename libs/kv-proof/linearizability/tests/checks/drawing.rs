@@ -1,7 +1,9 @@
 //! The texts and drawings for people.
 
+use std::num::NonZeroU32;
+
 use linearizability::timeline::{svg, text};
-use linearizability::{Entry, NEVER, Op, check};
+use linearizability::{Entry, Holder, NEVER, Op, check};
 
 use crate::workload::{LOCK, REGISTER, Workload};
 
@@ -137,4 +139,25 @@ fn keys_are_drawn_one_after_the_other() {
     assert!(text.find("key 1").expect("drawn") < text.find("key 2").expect("drawn"));
     assert_eq!(linearizability::timeline::text(&[]), "");
     assert!(svg(&[]).contains("</svg>"));
+}
+
+#[test]
+fn increments_and_holders_are_drawn_with_their_answers() {
+    let incr = |result| Op::Incr {
+        by: NonZeroU32::MIN,
+        result,
+    };
+    let holder = |owner| Holder { owner, fence: 5 };
+    for (op, label) in [
+        (incr(Some(4)), "incr +1 → 4"),
+        (incr(None), "incr +1 ?"),
+        (Op::Inspect(None), "inspect → free"),
+        (Op::Inspect(Some(holder(Some(3)))), "inspect → held by 3 with fence 5"),
+        (Op::AcquireMissed(holder(None)), "acquire failed, held with fence 5"),
+    ] {
+        let history = [Entry::new(0, 0, 0, 5, op)];
+        for drawn in [text(&history), svg(&history)] {
+            assert!(drawn.contains(label), "{label}: {drawn}");
+        }
+    }
 }

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use linearizability::{Entry, NEVER, Op, ViolationKind, check};
 
-use crate::workload::{LOCK, REGISTER, Workload, with_a_lie};
+use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_a_lie};
 
 const LONG: Workload = Workload {
     operations: 5_000,
@@ -145,5 +145,22 @@ fn budget() {
             "{name:>30}: at most {most} steps when right; with a lie {wrong} wrong, {undecided} undecided of {SEEDS}; {slowest_s:.2} s"
         );
         assert!(wrong > 0, "{name}");
+    }
+}
+
+#[test]
+fn thousands_of_increments_and_inspections_are_decided() {
+    let counter = Workload { blind: 0.0, ..COUNTER };
+    for workload in [counter, INSPECTED_LOCK] {
+        let long = Workload {
+            operations: 3_000,
+            clients: 6,
+            unknown: 0.01,
+            ..workload
+        };
+        for seed in 0..3 {
+            let stats = check(&long.history(seed)).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+            assert_eq!(stats.operations, long.operations);
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! A register and a lock that run operations one by one. They are written independently of the checker's models, for comparison.
 
-use linearizability::{Entry, Op, Value};
+use linearizability::{Entry, Holder, Op, Value};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Machine {
@@ -10,13 +10,23 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
+    pub(crate) fn holder(&self) -> Option<Holder> {
+        self.value.map(|token| Holder {
+            owner: self.owned.then_some(token),
+            fence: self.fence,
+        })
+    }
+
     /// Runs the operation in `asked` and ignores its answer. Returns the entry with the real answer.
     pub(crate) fn run(&mut self, asked: &Entry) -> Entry {
         let mut told = *asked;
         told.refused_below = None;
         match &mut told.op {
             Op::Read(seen) => *seen = self.value,
-            Op::Write(_) | Op::Cas { .. } | Op::CasMissed { .. } => return self.change(asked),
+            Op::Write(_) | Op::Cas { .. } | Op::CasMissed { .. } | Op::Incr { .. } => return self.change(asked),
+            Op::Inspect(seen) => *seen = self.holder(),
+            // Only reports the holder. Without one, the acquisition would not have failed.
+            Op::AcquireMissed(_) => told.op = self.holder().map_or(Op::Inspect(None), Op::AcquireMissed),
             Op::Acquire { token, owned, took } => {
                 *took = Some(self.value.is_none());
                 if self.value.is_none() {
@@ -68,6 +78,10 @@ impl Machine {
             }
             // Only reports the current value. If that is the expected one, the CAS would not have failed.
             Op::CasMissed { found, .. } => *found = self.value,
+            Op::Incr { by, result } => {
+                *result = Some(self.value.unwrap_or(0) + by.get());
+                swap(self, *result);
+            }
             other => panic!("{other:?} changes nothing"),
         }
         told
@@ -101,10 +115,11 @@ impl Machine {
     }
 }
 
-fn unknown(op: &Op) -> bool {
+pub(crate) fn unknown(op: &Op) -> bool {
     matches!(
         op,
         Op::Cas { swapped: None, .. }
+            | Op::Incr { result: None, .. }
             | Op::Acquire { took: None, .. }
             | Op::Release { freed: None, .. }
             | Op::Renew { held: None, .. }

@@ -3,7 +3,7 @@
 use linearizability::{Entry, NEVER, Op, ViolationKind, check, shrink};
 
 use crate::brute::{explained, judged};
-use crate::workload::{LOCK, REGISTER, Workload, with_a_lie};
+use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_a_lie};
 
 /// Shrinks histories with one changed answer. A history that is still correct must stay unchanged. A wrong one must stay wrong and must not
 /// grow. Results of up to six operations are also checked by trying every order.
@@ -23,6 +23,8 @@ fn what_is_left_is_wrong_and_shows_the_whole_to_be() {
             missed: true,
             ..REGISTER
         },
+        COUNTER,
+        INSPECTED_LOCK,
         LOCK,
         Workload { ending: 0.6, ..LOCK },
     ];

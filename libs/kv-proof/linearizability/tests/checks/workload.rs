@@ -1,8 +1,9 @@
 //! Generates histories from clients of a real machine. They are correct by construction.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
-use linearizability::{Entry, ModelKind, NEVER, Op, Value};
+use linearizability::{Entry, Holder, ModelKind, NEVER, Op, Value};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -22,8 +23,10 @@ pub(crate) struct Workload {
     pub(crate) ending: f64,
     /// Chance of a write or delete. The rest are reads and CAS.
     pub(crate) blind: f64,
-    /// Whether a failed CAS says what it found.
+    /// Whether a failed CAS or acquisition says what it found.
     pub(crate) missed: bool,
+    /// Chance of an increment or, for a lock, of an inspection.
+    pub(crate) counts_or_inspects: f64,
 }
 
 pub(crate) const REGISTER: Workload = Workload {
@@ -35,11 +38,25 @@ pub(crate) const REGISTER: Workload = Workload {
     ending: 0.0,
     blind: 0.25,
     missed: false,
+    counts_or_inspects: 0.0,
 };
 
 pub(crate) const LOCK: Workload = Workload {
     model: ModelKind::Lock,
     ..REGISTER
+};
+
+pub(crate) const COUNTER: Workload = Workload {
+    blind: 0.1,
+    missed: true,
+    counts_or_inspects: 0.6,
+    ..REGISTER
+};
+
+pub(crate) const INSPECTED_LOCK: Workload = Workload {
+    missed: true,
+    counts_or_inspects: 0.3,
+    ..LOCK
 };
 
 /// An operation that has not happened yet.
@@ -123,11 +140,20 @@ impl Run {
             self.machine.run(&asked);
             return self.history.push(asked);
         }
+        let chance = self.workload.counts_or_inspects;
+        let counts_or_inspects = chance > 0.0 && self.rng.random_bool(chance);
         asked.op = match self.workload.model {
+            ModelKind::Register if counts_or_inspects => Op::Incr {
+                by: NonZeroU32::MIN.saturating_add(self.rng.random_range(0..3)),
+                result: None,
+            },
+            ModelKind::Lock if counts_or_inspects => Op::Inspect(None),
             ModelKind::Register => self.choose_change(slot.client, fresh),
             ModelKind::Lock => self.choose_lock(slot.client, fresh),
         };
-        if matches!(asked.op, Op::Write(_) | Op::Cas { .. }) && self.rng.random_bool(self.workload.fenced) {
+        if matches!(asked.op, Op::Write(_) | Op::Cas { .. } | Op::Incr { .. })
+            && self.rng.random_bool(self.workload.fenced)
+        {
             asked.fence = Some((self.machine.fence + self.rng.random_range(0..4)).saturating_sub(1));
         }
         if slot.what == Effect::Told {
@@ -136,7 +162,10 @@ impl Run {
             self.history.push(self.with_what_was_found(told));
         } else {
             if slot.what == Effect::Untold {
-                self.machine.run(&asked);
+                // The client does not learn the fence of such an acquisition, which need not be the lowest possible one.
+                let is_inspected = chance > 0.0 && self.workload.model == ModelKind::Lock;
+                let fence = is_inspected.then_some(self.machine.fence + 2).or(asked.fence);
+                self.machine.run(&Entry { fence, ..asked });
             }
             self.history.push(asked);
         }
@@ -206,7 +235,7 @@ impl Run {
         }
     }
 
-    /// Turns a failed CAS into one that says what it found, if the workload has these.
+    /// Turns a failed CAS or acquisition into one that says what it found, if the workload has these.
     fn with_what_was_found(&self, mut told: Entry) -> Entry {
         if let Op::Cas {
             expected,
@@ -218,6 +247,11 @@ impl Run {
         {
             let found = self.machine.value;
             told.op = Op::CasMissed { expected, found };
+        }
+        if let (Op::Acquire { took: Some(false), .. }, Some(holder)) = (told.op, self.machine.holder())
+            && self.workload.missed
+        {
+            told.op = Op::AcquireMissed(holder);
         }
         told
     }
@@ -239,6 +273,10 @@ pub(crate) fn with_a_lie(history: &[Entry], seed: u64) -> Vec<Entry> {
         | Op::Release { freed: outcome, .. }
         | Op::Renew { held: outcome, .. } => *outcome = outcome.map(|yes| !yes),
         Op::End(value) => *value = one,
+        Op::Incr { result, .. } => *result = result.map(|value| value + one % 3),
+        Op::Inspect(seen @ None) => *seen = Some(Holder { owner: some, fence: 1 }),
+        Op::Inspect(Some(holder)) | Op::AcquireMissed(holder) if one % 2 == 0 => holder.fence += 1,
+        Op::Inspect(Some(holder)) | Op::AcquireMissed(holder) => holder.owner = holder.owner.xor(some),
     }
     if rng.random_bool(0.5) {
         entry.fence = entry

@@ -376,4 +376,23 @@ pub(crate) const KINDS: &[Kind] = &[
         },
         ..RING
     },
+    Kind {
+        name: "ring-counters",
+        about: "increments are retried and take turns while the ring changes",
+        keys: (1, 3),
+        calls: (15, 30),
+        work: Work::COUNTERS,
+        nemeses: "ludcpirsak",
+        turns: true,
+        ..RING
+    },
+    Kind {
+        name: "ring-inspections",
+        about: "locks are taken, released and inspected while the ring changes",
+        keys: (1, 3),
+        calls: (15, 30),
+        work: Work::INSPECTIONS,
+        nemeses: "ludcpirsk",
+        ..RING
+    },
 ];

@@ -1,4 +1,4 @@
-//! `GET /watch` of the fake server.
+//! `GET /watch` and `GET /locks/watch` of the fake server.
 
 use std::convert::Infallible;
 use std::fmt::Write;
@@ -8,17 +8,19 @@ use axum::body::Body;
 use axum::http::Uri;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use kv_api::{RawValue, WatchChange, WatchGap, WatchQuery};
+use kv_api::{WatchGap, WatchQuery};
 use serde::Serialize;
 use tokio::sync::watch;
 
 use super::store::{Logged, Reply, invalid};
-use super::{Inner, lock, query};
+use super::{Call, Inner, lock, query};
 
 /// The feed of one watcher. An event's id is the number of changes up to it.
 struct Feed {
     inner: Arc<Mutex<Inner>>,
     news: watch::Receiver<()>,
+    /// Which of the two feeds this is.
+    call: Call,
     prefix: String,
     /// Number of changes sent or skipped so far.
     at: usize,
@@ -27,8 +29,8 @@ struct Feed {
     greeted: bool,
 }
 
-/// The answer to `GET /watch`.
-pub(super) fn serve(inner: &Arc<Mutex<Inner>>, uri: &Uri) -> Result<Response, Reply> {
+/// The response to either request.
+pub(super) fn serve(inner: &Arc<Mutex<Inner>>, call: Call, uri: &Uri) -> Result<Response, Reply> {
     let query: WatchQuery = query(uri)?;
     let feed = {
         let held = lock(inner);
@@ -39,6 +41,7 @@ pub(super) fn serve(inner: &Arc<Mutex<Inner>>, uri: &Uri) -> Result<Response, Re
         Feed {
             inner: Arc::clone(inner),
             news: held.store.news(),
+            call,
             prefix: query.prefix,
             at,
             cuts: held.store.cuts(),
@@ -82,8 +85,14 @@ impl Feed {
                     event(&mut text, "position", self.at, &serde_json::Map::new());
                 }
                 for (number, logged) in (self.at + 1..).zip(news) {
-                    if logged.key.starts_with(&self.prefix) {
-                        event(&mut text, "change", number, &change(logged));
+                    match (logged, self.call) {
+                        (Logged::Key(change), Call::Watch) if change.key.starts_with(&self.prefix) => {
+                            event(&mut text, "change", number, change);
+                        }
+                        (Logged::Lock(change), Call::WatchLocks) if change.name.starts_with(&self.prefix) => {
+                            event(&mut text, "change", number, change);
+                        }
+                        _ => {}
                     }
                 }
             }
@@ -91,16 +100,6 @@ impl Feed {
         self.greeted = true;
         self.at = len;
         Some(text)
-    }
-}
-
-fn change(logged: &Logged) -> WatchChange {
-    WatchChange {
-        key: logged.key.clone(),
-        value: logged.value.clone().unwrap_or_else(|| RawValue::NULL.to_owned()),
-        version: logged.version.clone(),
-        deleted: logged.value.is_none(),
-        conflated: false,
     }
 }
 

@@ -1,8 +1,8 @@
 //! An in-memory server of the KV API for tests, over real HTTP on a free port of the loopback interface.
 //!
 //! It behaves like the real server as far as one client can tell: versions, CAS by version and by value, deletes, scans, batches (also
-//! ordered), time to live, locks with token and fence, named changes, and watches (which do not report expired values). Tests can
-//! also make it fail, slow it down, or let another client change something just before a call is carried out.
+//! ordered), time to live, counters, requests on a prefix, locks, named changes, and watches (which do not report expiry by time).
+//! Tests can also make it fail, slow it down, or let another client change something just before a call is carried out.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,10 +22,11 @@ use tokio::net::TcpListener;
 pub use store::Store;
 
 use crate::{Kv, Options};
-use store::{Reply, invalid};
+use store::{Reply, invalid, ok};
 
 mod feed;
 mod store;
+mod waiting;
 
 /// A kind of call. Tests choose which kind is to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -54,6 +55,18 @@ pub enum Call {
     Watch,
     /// `GET /cluster`
     Cluster,
+    /// `POST /kv/incr`
+    Incr,
+    /// `GET /count`
+    Count,
+    /// `DELETE /kv`
+    DeletePrefix,
+    /// `GET /lock/{key}`
+    LockStatus,
+    /// `GET /locks`
+    Locks,
+    /// `GET /locks/watch`
+    WatchLocks,
 }
 
 /// A way to fail.
@@ -67,7 +80,7 @@ pub enum Fault {
     UnknownDone,
     /// The call is carried out, but the connection breaks in the middle of the answer.
     LostAnswer,
-    /// 503 with `"outcome":"unknown"`; only this many operations of a batch are carried out, and no other call.
+    /// 503 with `"outcome":"unknown"`; only this many operations of a batch or deletes of a prefix are carried out, and no other call.
     UnknownAfter(usize),
 }
 
@@ -82,6 +95,8 @@ struct Inner {
     hooks: Vec<(Call, Hook)>,
     seen: Vec<Call>,
     silent_nodes: usize,
+    ignores_wait: bool,
+    waits: usize,
 }
 
 /// The fake server. It stops when dropped.
@@ -182,6 +197,17 @@ impl FakeKv {
         lock(&self.inner).silent_nodes = nodes;
     }
 
+    /// Makes the server ignore `wait_sec`, like a kvfront of an earlier release.
+    pub fn ignore_wait(&self) {
+        lock(&self.inner).ignores_wait = true;
+    }
+
+    /// Number of acquires that have begun to wait so far. [`Self::count`] includes them only once they have ended.
+    #[must_use]
+    pub fn waits(&self) -> usize {
+        lock(&self.inner).waits
+    }
+
     /// Runs `act` just before the next call of this kind is carried out, like another client that wins a race.
     pub fn before_next(&self, call: Call, act: impl FnOnce(&mut Store) + Send + 'static) {
         lock(&self.inner).hooks.push((call, Box::new(act)));
@@ -220,7 +246,11 @@ async fn handle(
     if !delay.is_zero() {
         tokio::time::sleep(delay).await;
     }
-    let (fault, reply) = {
+    let waited = match call {
+        Call::Acquire => waiting::for_lock(&inner, &key, &uri).await,
+        _ => None,
+    };
+    let (fault, mut reply) = {
         let mut inner = lock(&inner);
         let inner = &mut *inner;
         inner.seen.push(call);
@@ -228,7 +258,9 @@ async fn handle(
         let planned = planned.and_then(|at| inner.faults.remove(at)).map(|(_, fault)| fault);
         let fault = planned.or(inner.outage);
         let reply = match fault {
-            Some(Fault::UnknownAfter(_)) if call != Call::Batch => (503, json!({"detail": "made to fail by the test"})),
+            Some(Fault::UnknownAfter(_)) if !matches!(call, Call::Batch | Call::DeletePrefix) => {
+                (503, json!({"detail": "made to fail by the test"}))
+            }
             Some(Fault::Unavailable | Fault::UnknownNotDone) => (503, json!({"detail": "made to fail by the test"})),
             _ => {
                 let (now, later) = std::mem::take(&mut inner.hooks)
@@ -253,10 +285,20 @@ async fn handle(
         };
         (fault, reply)
     };
-    if call == Call::Watch && fault.is_none() {
-        return feed::serve(&inner, &uri).unwrap_or_else(answer);
+    if matches!(call, Call::Watch | Call::WatchLocks) && fault.is_none() {
+        return feed::serve(&inner, call, &uri).unwrap_or_else(answer);
+    }
+    if let Some(waited) = waited.filter(|_| reply.1["ok"] == true) {
+        reply.1["waited_sec"] = waited.as_secs_f64().into();
     }
     match fault {
+        Some(Fault::UnknownAfter(_)) if call == Call::DeletePrefix => {
+            let deleted = &reply.1["deleted"];
+            answer((
+                503,
+                json!({"detail": "made to fail by the test", "outcome": "unknown", "deleted": deleted, "next": null}),
+            ))
+        }
         Some(Fault::UnknownDone | Fault::UnknownNotDone | Fault::UnknownAfter(_)) => {
             answer((503, json!({"detail": "made to fail by the test", "outcome": "unknown"})))
         }
@@ -284,11 +326,17 @@ fn route(method: &Method, path: &str) -> Result<(Call, String), Reply> {
         ("GET", "/cluster") => plain(Call::Cluster),
         ("POST", "/kv/cas") => plain(Call::Cas),
         ("POST", "/kv/batch") => plain(Call::Batch),
+        ("POST", "/kv/incr") => plain(Call::Incr),
+        ("GET", "/count") => plain(Call::Count),
+        ("DELETE", "/kv") => plain(Call::DeletePrefix),
+        ("GET", "/locks") => plain(Call::Locks),
+        ("GET", "/locks/watch") => plain(Call::WatchLocks),
         (method, path) => {
             for (on, prefix, call) in [
                 ("GET", "/kv/", Call::Get),
                 ("PUT", "/kv/", Call::Put),
                 ("DELETE", "/kv/", Call::Delete),
+                ("GET", "/lock/", Call::LockStatus),
                 ("POST", "/lock/acquire/", Call::Acquire),
                 ("POST", "/lock/renew/", Call::Renew),
                 ("POST", "/lock/release/", Call::Release),
@@ -310,7 +358,7 @@ fn query<Q: DeserializeOwned>(uri: &Uri) -> Result<Q, Reply> {
         .map_err(|error| invalid(&error))
 }
 
-/// Carries out a call. At most `ops_max` operations of a batch are carried out.
+/// Carries out a call. At most `ops_max` operations of a batch, or deletes of a prefix, are carried out.
 fn run(store: &mut Store, call: Call, key: &str, uri: &Uri, body: &[u8], ops_max: usize) -> Result<Reply, Reply> {
     fn json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Reply> {
         serde_json::from_slice(body).map_err(|error| invalid(&error))
@@ -330,8 +378,13 @@ fn run(store: &mut Store, call: Call, key: &str, uri: &Uri, body: &[u8], ops_max
         Call::Acquire => store.acquire(key, &query(uri)?),
         Call::Renew => store.renew(key, &query(uri)?),
         Call::Release => store.release(key, &query(uri)?),
+        Call::Incr => store.incr(&json(body)?)?,
+        Call::Count => store.count(&query(uri)?),
+        Call::DeletePrefix => store.delete_prefix(&query(uri)?, ops_max),
+        Call::LockStatus => ok(&store.lock_status(key)),
+        Call::Locks => store.list_locks(&query(uri)?),
         // These calls do not reach the store.
-        Call::Cluster | Call::Watch => (200, Value::Null),
+        Call::Cluster | Call::Watch | Call::WatchLocks => (200, Value::Null),
     })
 }
 

@@ -5,9 +5,9 @@ use std::ops::Bound;
 use std::time::{Duration, Instant};
 
 use kv_api::{
-    AcquireQuery, BatchOp, CasAnswer, CasBody, CasRequest, DEFAULT_LOCK_TTL_SEC, DEFAULT_SCAN_LIMIT, Item,
-    KEY_NOT_FOUND, LockAnswer, MAX_SCAN_LIMIT, NamedBatchBody, PutAnswer, PutBody, RawValue, ReleaseQuery, RenewQuery,
-    ScanAnswer, ScanQuery, Token, Version,
+    AcquireQuery, BatchOp, CasAnswer, CasBody, CasRequest, DEFAULT_SCAN_LIMIT, IncrRequest, Item, KEY_NOT_FOUND,
+    LockChange, MAX_SCAN_LIMIT, NamedBatchBody, PutAnswer, PutBody, RawValue, ReleaseQuery, ScanAnswer, ScanQuery,
+    Version, WatchChange,
 };
 use register::Ballot;
 use register::ballot::HlcTime;
@@ -16,6 +16,11 @@ use serde::Serialize;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 use tokio::sync::watch;
+
+use locks::Lock;
+
+mod counting;
+mod locks;
 
 /// Number of copies that the fake reports.
 const RF: usize = 2;
@@ -28,14 +33,6 @@ struct Entry {
     value: Box<RawValue>,
     version: Version,
     expires: Option<Instant>,
-}
-
-#[derive(Debug)]
-struct Lock {
-    token: Token,
-    owned: bool,
-    fence: u64,
-    expires: Instant,
 }
 
 /// The keys and locks of a [`super::FakeKv`]. Changes made here are like another client's.
@@ -61,11 +58,9 @@ pub struct Store {
 
 /// A change as watchers get it.
 #[derive(Debug, Clone)]
-pub(super) struct Logged {
-    pub(super) key: String,
-    /// `None` if the key was deleted.
-    pub(super) value: Option<Box<RawValue>>,
-    pub(super) version: Version,
+pub(super) enum Logged {
+    Key(WatchChange),
+    Lock(LockChange),
 }
 
 impl Store {
@@ -136,8 +131,17 @@ impl Store {
     }
 
     fn log(&mut self, key: &str, value: Option<Box<RawValue>>, version: Version) {
-        let key = key.to_owned();
-        self.log.push(Logged { key, value, version });
+        self.announce(Logged::Key(WatchChange {
+            key: key.to_owned(),
+            deleted: value.is_none(),
+            value: value.unwrap_or_else(|| RawValue::NULL.to_owned()),
+            version,
+            conflated: false,
+        }));
+    }
+
+    fn announce(&mut self, change: Logged) {
+        self.log.push(change);
         self.news.send_replace(());
     }
 
@@ -145,12 +149,6 @@ impl Store {
     #[must_use]
     pub fn keys(&self, prefix: &str) -> Vec<String> {
         self.with_prefix(prefix).map(|(key, _)| key.clone()).collect()
-    }
-
-    /// True while somebody holds the lock `name`.
-    #[must_use]
-    pub fn is_locked(&self, name: &str) -> bool {
-        self.locks.get(name).is_some_and(|lock| lock.expires > Instant::now())
     }
 
     fn with_prefix(&self, prefix: &str) -> impl DoubleEndedIterator<Item = (&String, &Entry)> {
@@ -368,61 +366,23 @@ impl Store {
                 new,
                 fence,
             })),
+            BatchOp::Incr {
+                key,
+                by,
+                ttl_sec,
+                fence,
+            } => self
+                .incr(&IncrRequest {
+                    key,
+                    by,
+                    ttl_sec,
+                    fence,
+                })
+                .unwrap_or_else(|reply| reply),
             BatchOp::Delete { key, version } => self.delete(&key, version.as_ref()),
             BatchOp::Lock { key, ttl_sec, owner } => self.acquire(&key, &AcquireQuery { ttl_sec, owner }),
             BatchOp::Unlock { key, token } => self.release(&key, &ReleaseQuery { token }),
         }
-    }
-
-    pub(super) fn acquire(&mut self, name: &str, query: &AcquireQuery) -> Reply {
-        let ttl = match lock_ttl(query.ttl_sec) {
-            Ok(ttl) => ttl,
-            Err(reply) => return reply,
-        };
-        let now = Instant::now();
-        if let Some(lock) = self.locks.get(name)
-            && lock.expires > now
-        {
-            return ok(&lock_answer(false, lock.expires - now, None));
-        }
-        let fence = self.next();
-        let token = Token::from(format!("token-{fence}"));
-        let lock = Lock {
-            token: token.clone(),
-            owned: query.owner.is_some(),
-            fence,
-            expires: now + ttl,
-        };
-        self.locks.insert(name.to_owned(), lock);
-        ok(&lock_answer(true, ttl, Some((token, fence))))
-    }
-
-    pub(super) fn renew(&mut self, name: &str, query: &RenewQuery) -> Reply {
-        let ttl = match lock_ttl(query.ttl_sec) {
-            Ok(ttl) => ttl,
-            Err(reply) => return reply,
-        };
-        let now = Instant::now();
-        match self.locks.get_mut(name) {
-            Some(lock) if lock.expires > now && lock.token == query.token => {
-                lock.expires = now + ttl;
-                ok(&lock_answer(true, ttl, Some((lock.token.clone(), lock.fence))))
-            }
-            _ => (200, json!({"ok": false})),
-        }
-    }
-
-    pub(super) fn release(&mut self, name: &str, query: &ReleaseQuery) -> Reply {
-        let held = self.locks.get(name).filter(|lock| lock.expires > Instant::now());
-        let released = match (held, &query.token) {
-            (None, token) => token.is_none(),
-            (Some(lock), None) => !lock.owned,
-            (Some(lock), Some(token)) => lock.token == *token,
-        };
-        if released {
-            self.locks.remove(name);
-        }
-        (200, json!({"ok": released}))
     }
 }
 
@@ -434,7 +394,7 @@ fn item(key: &str, entry: &Entry) -> Item {
     }
 }
 
-fn ok(answer: &impl Serialize) -> Reply {
+pub(super) fn ok(answer: &impl Serialize) -> Reply {
     // Goes through text, because a `RawValue` cannot be put into a `Value` directly.
     let text = serde_json::to_string(answer).unwrap_or_default();
     (200, serde_json::from_str(&text).unwrap_or_default())
@@ -442,21 +402,4 @@ fn ok(answer: &impl Serialize) -> Reply {
 
 pub(super) fn invalid(error: &impl ToString) -> Reply {
     (422, json!({"detail": error.to_string()}))
-}
-
-fn lock_ttl(ttl_sec: Option<f64>) -> Result<Duration, Reply> {
-    kv_api::ttl_ms(ttl_sec.unwrap_or(DEFAULT_LOCK_TTL_SEC))
-        .map(Duration::from_millis)
-        .map_err(|error| invalid(&error))
-}
-
-fn lock_answer(ok: bool, left: Duration, holder: Option<(Token, u64)>) -> LockAnswer {
-    let (token, fence) = holder.unzip();
-    LockAnswer {
-        ok,
-        expires_at: Some((clock::since_epoch() + left).as_secs_f64()),
-        expires_in_sec: Some(left.as_secs_f64()),
-        token,
-        fence,
-    }
 }

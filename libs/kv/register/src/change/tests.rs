@@ -155,6 +155,9 @@ fn a_lock_is_taken_once_frees_itself_and_its_fence_grows() {
     assert_eq!(
         again.answer,
         Answer::LockHeld {
+            was_granted: false,
+            owner: Some("me".into()),
+            fence: Some(first),
             expires_at_ms: 12_000,
             expires_in_ms: 1_000
         }
@@ -297,4 +300,83 @@ proptest! {
             }
         }
     }
+}
+
+fn incr(by: i64, ttl_ms: Option<u64>, fence: Option<u64>) -> Command {
+    Command::Increment { by, ttl_ms, fence }
+}
+
+fn holding(value: &str) -> State {
+    run(&put(value, None, None), None, 10).next.unwrap()
+}
+
+#[test]
+fn only_integers_of_64_bits_are_counted() {
+    for (before, by, value) in [
+        (None, -3, -3),
+        (Some("-0"), 0, 0),
+        (Some("9007199254740992"), 1, 9_007_199_254_740_993),
+        (Some("9223372036854775807"), i64::MIN, -1),
+    ] {
+        let Applied { next, answer } = run(&incr(by, None, None), before.map(holding).as_ref(), 20);
+        assert_eq!(answer, Answer::Incremented { value, version: at(20) });
+        assert_eq!(next.unwrap().value, Some(value.to_string().into()));
+    }
+    for text in ["1.0", "1e3", "\"5\"", "null", "true", "[1]", "9223372036854775808"] {
+        let Applied { next, answer } = run(&incr(1, None, None), Some(&holding(text)), 20);
+        assert_eq!((next, answer), (None, Answer::NotAnInteger { current: text.into() }));
+    }
+    for (current, by) in [(i64::MAX, 1), (-1, i64::MIN)] {
+        let Applied { next, answer } = run(&incr(by, None, None), Some(&holding(&current.to_string())), 20);
+        assert_eq!((next, answer), (None, Answer::Overflow { current, by }));
+    }
+}
+
+#[test]
+fn a_counter_gets_its_expiry_only_when_it_is_created() {
+    let count = |ttl_ms, state: Option<&State>, ms| run(&incr(1, ttl_ms, None), state, ms).next.unwrap();
+    let shown = |state: &State| (state.value.as_deref().unwrap().to_owned(), state.expires_at_ms);
+    let created = count(Some(100), None, 1_000);
+    for ttl_ms in [None, Some(500)] {
+        assert_eq!(shown(&count(ttl_ms, Some(&created), 1_099)), ("2".into(), Some(1_100)));
+    }
+    assert_eq!(
+        shown(&count(Some(500), Some(&created), 1_100)),
+        ("1".into(), Some(1_600))
+    );
+    assert_eq!(shown(&count(None, Some(&created), 1_100)), ("1".into(), None));
+    assert_eq!(shown(&count(Some(500), Some(&holding("7")), 20)), ("8".into(), None));
+}
+
+#[test]
+fn an_inspection_and_a_repetition_name_the_fence_that_the_holder_got() {
+    let mut lock = run(&acquire("t1", Some("me"), 2_000), None, 10_000).next.unwrap();
+    // As a prepare does that hears of an acquisition which was never chosen.
+    lock.fence += 5;
+    let holder = LockHolder {
+        owner: Some("me".into()),
+        fence: 10_000,
+        expires_at_ms: 12_000,
+    };
+    let inspected = |holder, expires_in_ms| Answer::Inspected { holder, expires_in_ms };
+    let held = run(&Command::Inspect, Some(&lock), 11_500);
+    assert_eq!((held.next, held.answer), (None, inspected(Some(holder), 500)));
+    let again = repeated(&acquire("t1", Some("me"), 2_000), &lock, at(10_000), at(11_500));
+    assert!(
+        matches!(again.answer, Answer::Locked { fence: 10_000, .. }),
+        "{again:?}"
+    );
+    let ended = run(&Command::Inspect, Some(&lock), 12_000);
+    assert_eq!(ended.answer, inspected(None, 0));
+    assert!(ended.next.unwrap().is_tombstone());
+}
+
+#[test]
+fn a_lock_that_an_older_program_stored_has_the_fence_of_its_state() {
+    let lock = State {
+        fence: 7,
+        ..holding(r#"{"token":"t","owner":"me"}"#)
+    };
+    let holder = LockHolder::of(&lock).unwrap();
+    assert_eq!((holder.owner.as_deref(), holder.fence), (Some("me"), 7));
 }

@@ -1,7 +1,8 @@
 //! The file of a backup: JSON Lines.
 //!
 //! A header, the services' rows in pages, one line for each key, and a trailer with the count of the keys and a checksum. A file without
-//! rows has format 1, which older programs read too. With rows it has format 2, and the checksum includes the header.
+//! rows has format 1, which older programs read too. With rows it has format 2, and the checksum includes the header. The
+//! backup of a prefix is like format 2 without rows. It has format 3, so that older programs do not take it for a whole backup.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,9 +15,11 @@ use snapshot::Service;
 use snapshot::protocol::{BackupId, PAGE_MAX_BYTES, Page};
 
 use super::contents::Contents;
+use super::scope::Scope;
 
 const KEYS_ONLY: u32 = 1;
 const WITH_SERVICES: u32 = 2;
+const ONE_PREFIX: u32 = 3;
 /// A page with room for its service's name. Keys are far smaller.
 const LINE_MAX_BYTES: u64 = PAGE_MAX_BYTES as u64 + 1_024;
 /// How a [`ServicePage`] begins.
@@ -29,6 +32,8 @@ struct Header {
     /// The version of each service's tables.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     services: BTreeMap<Service, usize>,
+    #[serde(rename = "prefix", default, skip_serializing_if = "Scope::is_whole")]
+    scope: Scope,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,14 +65,19 @@ pub(super) struct Encoder {
 }
 
 impl Encoder {
-    pub(super) fn header(&mut self, services: BTreeMap<Service, usize>) -> anyhow::Result<String> {
-        let format = if services.is_empty() { KEYS_ONLY } else { WITH_SERVICES };
+    pub(super) fn header(&mut self, scope: &Scope, services: BTreeMap<Service, usize>) -> anyhow::Result<String> {
+        let format = match scope {
+            Scope::Prefix(_) => ONE_PREFIX,
+            Scope::Whole if services.is_empty() => KEYS_ONLY,
+            Scope::Whole => WITH_SERVICES,
+        };
         let line = serde_json::to_string(&Header {
             dronedispatch_backup: format,
             begun_at_ms: service::clock::system_clock()(),
             services,
+            scope: scope.clone(),
         })?;
-        if format == WITH_SERVICES {
+        if format != KEYS_ONLY {
             self.trailer.add(line.as_bytes());
         }
         Ok(line + "\n")
@@ -136,6 +146,10 @@ impl Backup {
         &self.header.services
     }
 
+    pub(super) fn scope(&self) -> &Scope {
+        &self.header.scope
+    }
+
     /// Whether it has format 1.
     pub(super) fn is_keys_only(&self) -> bool {
         self.header.dronedispatch_backup == KEYS_ONLY
@@ -159,9 +173,9 @@ pub(super) struct Reader<'a> {
     has_ended: bool,
 }
 
-/// Whether a file begins like a backup that this program reads.
-pub(super) fn has_header(file: &File) -> bool {
-    Reader::open(file).is_ok()
+/// What a file covers, if it begins like a backup that this program reads.
+pub(super) fn scope_of(file: &File) -> Option<Scope> {
+    Some(Reader::open(file).ok()?.1.scope)
 }
 
 impl<'a> Reader<'a> {
@@ -181,11 +195,15 @@ impl<'a> Reader<'a> {
         let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
         match serde_json::from_slice(line).map(|format: Format| format.dronedispatch_backup) {
             Ok(KEYS_ONLY) => {}
-            Ok(WITH_SERVICES) => reader.counted.add(line),
-            Ok(format) => bail!("it has format {format}, and this program reads 1 and 2; use a newer program"),
+            Ok(WITH_SERVICES | ONE_PREFIX) => reader.counted.add(line),
+            Ok(format) => bail!("it has format {format}, and this program reads 1 to 3; use a newer program"),
             Err(_) => bail!("it is no backup; expected a file of `dronedispatch backup`, not compressed"),
         }
-        let header = serde_json::from_slice(line).context("it is damaged in line 1")?;
+        let header: Header = serde_json::from_slice(line).context("it is damaged in line 1")?;
+        ensure!(
+            header.scope.is_whole() != (header.dronedispatch_backup == ONE_PREFIX),
+            "it is damaged in line 1: format {ONE_PREFIX} has a prefix, and no other format has one"
+        );
         Ok((reader, header))
     }
 
@@ -220,10 +238,12 @@ impl<'a> Reader<'a> {
         Ok(None)
     }
 
-    /// The next key; `None` after the last one.
-    pub(super) fn next_key(&mut self) -> anyhow::Result<Option<ExportItem>> {
+    /// The next key in `scope`; `None` after the last one.
+    pub(super) fn next_key(&mut self, scope: &Scope) -> anyhow::Result<Option<ExportItem>> {
         while let Some(entry) = self.next()? {
-            if let Entry::Key(item) = entry {
+            if let Entry::Key(item) = entry
+                && scope.contains(&item.key)
+            {
                 return Ok(Some(item));
             }
         }
@@ -246,12 +266,17 @@ pub(super) mod tests {
     use snapshot::protocol::Cell;
 
     use super::*;
+    use crate::backup::scope::tests::prefix;
 
     /// The text of a backup with these keys, and a row for each service.
     pub(in crate::backup) fn encoded(items: &[ExportItem], services: &[Service]) -> String {
+        encoded_in(&Scope::Whole, items, services)
+    }
+
+    pub(in crate::backup) fn encoded_in(scope: &Scope, items: &[ExportItem], services: &[Service]) -> String {
         let mut encoder = Encoder::default();
         let versions = services.iter().map(|service| (*service, 3)).collect();
-        let mut text = encoder.header(versions).unwrap();
+        let mut text = encoder.header(scope, versions).unwrap();
         for &service in services {
             let page = Page {
                 table: "notes".to_owned(),
@@ -268,6 +293,21 @@ pub(super) mod tests {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(text.as_bytes()).unwrap();
         Backup::verify(file)
+    }
+
+    #[test]
+    fn the_backup_of_a_prefix_has_a_format_of_its_own_and_its_prefix_cannot_be_changed() {
+        let text = encoded_in(&prefix("app:"), &[], &[]);
+        assert!(text.starts_with(r#"{"dronedispatch_backup":3,"#));
+        assert_eq!(verified(&text).unwrap().scope(), &prefix("app:"));
+        for (old, new) in [
+            ("app:", "a"),
+            (r#","prefix":"app:""#, ""),
+            (":3,", ":1,"),
+            (":3,", ":2,"),
+        ] {
+            assert!(verified(&text.replace(old, new)).is_err(), "{new}");
+        }
     }
 
     #[test]

@@ -1,32 +1,36 @@
-//! Writes the keys of a backup into an empty KV, or continues an interrupted restore without overwriting anything.
+//! Writes the keys of a backup into an empty KV or prefix, or continues an interrupted restore without overwriting anything.
 
 use std::time::Duration;
 
 use access::REVISION;
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use domain::delivery::{DeliveryStatus, OpenEntry};
 use domain::keys;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kv_api::{ExportItem, MAX_SCAN_LIMIT};
-use kv_client::{BatchOp, Kv, KvError, OpResult, RESTORE_UNFINISHED, key_of, op};
+use kv_client::{BatchOp, Kv, KvError, OpResult, Put, RESTORE_UNFINISHED, Swap, key_of, op};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::contents::is_access_key;
 use super::file::{Reader, Trailer};
+use super::scope::Scope;
 use super::{Progress, with_retries};
 
+const HOW_TO_EMPTY: &str = "delete its keys with `dronedispatch kv del --prefix`";
 const BATCH_KEYS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
 const PARALLEL_BATCHES: usize = 4;
+/// Most attempts at a key whose write is rejected. The second one fails only if somebody else keeps changing the key.
+const ATTEMPTS_MAX: usize = 4;
 
-/// The value of [`RESTORE_UNFINISHED`].
+/// The value of [`Scope::mark_key`].
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Mark {
     #[serde(flatten)]
     backup: Trailer,
-    /// How many keys from the file's start are done. They are never written again, so one that was deleted since stays deleted.
+    /// How many of the scope's keys in the file are done. They are never written again, so one that was deleted since stays deleted.
     #[serde(default)]
     done: usize,
 }
@@ -41,9 +45,10 @@ pub(super) struct NotEmpty(String);
 
 pub(super) struct KvRestore {
     kv: Kv,
+    scope: Scope,
     mark: Mark,
-    /// Whether an earlier run has begun. Others may have written since.
-    is_resumed: bool,
+    /// Whether others may have written since the check: an earlier run has begun, or the KV is in use around a prefix.
+    is_shared: bool,
     counts: Counts,
 }
 
@@ -59,47 +64,58 @@ struct Counts {
 }
 
 impl KvRestore {
-    /// Fails unless the KV is empty, or has a part of the same backup.
-    pub(super) async fn check(kv: Kv, backup: Trailer) -> anyhow::Result<Self> {
-        let mark = with_retries(|| kv.get::<Mark>(RESTORE_UNFINISHED)).await?;
-        let mark = mark.map(|found| found.value);
+    /// Fails unless the scope is empty, or has a part of the same backup.
+    pub(super) async fn check(kv: Kv, backup: Trailer, scope: Scope) -> anyhow::Result<Self> {
+        scope.check_surroundings(&kv).await?;
+        let key = scope.mark_key();
+        let mark = match with_retries(|| kv.get::<Mark>(&key)).await {
+            // It is an ordinary key of that name, which the check for emptiness reports.
+            Err(KvError::Decode { .. }) if !scope.is_whole() => None,
+            mark => mark?.map(|found| found.value),
+        };
+        let start_over = match scope {
+            Scope::Whole => "begin with empty disks",
+            Scope::Prefix(_) => HOW_TO_EMPTY,
+        };
         match mark {
             Some(mark) => ensure!(
                 mark.backup == backup,
-                "the KV has a part of another backup; finish that restore, or begin with empty disks"
+                "{scope} has a part of another backup; finish that restore, or {start_over}"
             ),
-            None => check_empty(&kv).await?,
+            None => check_empty(&kv, &scope).await?,
         }
         Ok(Self {
             kv,
-            is_resumed: mark.is_some(),
+            is_shared: mark.is_some() || !scope.is_whole(),
+            scope,
             mark: mark.unwrap_or(Mark { backup, done: 0 }),
             counts: Counts::default(),
         })
     }
 
-    /// Marks the KV as half restored.
+    /// Marks the scope as half restored.
     pub(super) async fn begin(&self) -> anyhow::Result<()> {
-        with_retries(|| self.kv.put(RESTORE_UNFINISHED, &self.mark)).await?;
+        let key = self.scope.mark_key();
+        with_retries(|| self.kv.put(&key, &self.mark)).await?;
         Ok(())
     }
 
     pub(super) async fn write(&mut self, mut reader: Reader<'_>, progress: &mut Progress) -> anyhow::Result<()> {
         for _ in 0..self.mark.done {
-            reader.next_key()?;
+            reader.next_key(&self.scope)?;
         }
         self.counts.present = self.mark.done;
-        let (kv, is_resumed) = (&self.kv, self.is_resumed);
-        let batches = stream::iter(std::iter::from_fn(|| next_batch(&mut reader).transpose()));
+        let (kv, scope, is_shared, mark_key) = (&self.kv, &self.scope, self.is_shared, self.scope.mark_key());
+        let batches = stream::iter(std::iter::from_fn(|| next_batch(&mut reader, scope).transpose()));
         let write_all = async |batch: anyhow::Result<Vec<ExportItem>>| {
             let batch = batch?;
-            anyhow::Ok((batch.len(), with_retries(|| write(kv, &batch, is_resumed)).await?))
+            anyhow::Ok((batch.len(), with_retries(|| write(kv, scope, &batch, is_shared)).await?))
         };
         let mut written = batches.map(write_all).buffered(PARALLEL_BATCHES);
         while let Some((keys, counts)) = written.try_next().await? {
             self.mark.done += keys;
             let mark = self.mark;
-            with_retries(|| kv.put(RESTORE_UNFINISHED, &mark)).await?;
+            with_retries(|| kv.put(&mark_key, &mark)).await?;
             self.counts.expired += counts.expired;
             self.counts.present += counts.present;
             self.counts.kept += counts.kept;
@@ -110,12 +126,14 @@ impl KvRestore {
 
     /// Lets the services use the KV.
     pub(super) async fn finish(&self) -> anyhow::Result<()> {
-        let kv = &self.kv;
+        let (kv, mark_key) = (&self.kv, self.scope.mark_key());
         // Running servers read the API keys again when this key is written.
-        if let Some(revision) = with_retries(|| kv.get::<Value>(REVISION)).await? {
+        if self.scope.contains(REVISION)
+            && let Some(revision) = with_retries(|| kv.get::<Value>(REVISION)).await?
+        {
             with_retries(|| kv.put(REVISION, &revision.value)).await?;
         }
-        Ok(with_retries(|| kv.delete(RESTORE_UNFINISHED)).await?)
+        Ok(with_retries(|| kv.delete(&mark_key)).await?)
     }
 
     /// The keys that were not written, as the end of a sentence.
@@ -133,23 +151,27 @@ impl KvRestore {
 }
 
 /// API keys and the audit log do not count: a closed KV writes them by itself.
-async fn check_empty(kv: &Kv) -> anyhow::Result<()> {
+async fn check_empty(kv: &Kv, scope: &Scope) -> anyhow::Result<()> {
     let mut next = Some(String::new());
     while let Some(after) = next {
-        let page = with_retries(|| kv.scan::<IgnoredAny>("", Some(&after), MAX_SCAN_LIMIT, false)).await?;
+        let page = with_retries(|| kv.scan::<IgnoredAny>(scope.prefix(), Some(&after), MAX_SCAN_LIMIT, false)).await?;
         if let Some(key) = page.items.iter().map(key_of).find(|key| !is_access_key(key)) {
-            return Err(NotEmpty(key.to_owned()).into());
+            ensure!(
+                scope.is_whole(),
+                "{scope} has the key {key:?}; expected an empty one. To replace it, first {HOW_TO_EMPTY}"
+            );
+            bail!(NotEmpty(key.to_owned()));
         }
         next = page.next;
     }
     Ok(())
 }
 
-fn next_batch(reader: &mut Reader<'_>) -> anyhow::Result<Option<Vec<ExportItem>>> {
+fn next_batch(reader: &mut Reader<'_>, scope: &Scope) -> anyhow::Result<Option<Vec<ExportItem>>> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
     while batch.len() < BATCH_KEYS
         && bytes < BATCH_BYTES
-        && let Some(item) = reader.next_key()?
+        && let Some(item) = reader.next_key(scope)?
     {
         bytes += item.value.get().len();
         batch.push(item);
@@ -158,22 +180,40 @@ fn next_batch(reader: &mut Reader<'_>) -> anyhow::Result<Option<Vec<ExportItem>>
 }
 
 /// Writes the keys that have not expired and are absent.
-async fn write(kv: &Kv, batch: &[ExportItem], is_resumed: bool) -> Result<Counts, KvError> {
-    let may_exist = |item: &ExportItem| is_resumed || is_access_key(&item.key);
+async fn write(kv: &Kv, scope: &Scope, batch: &[ExportItem], is_shared: bool) -> Result<Counts, KvError> {
+    let mut counts = Counts::default();
+    let mut rejected = attempt(kv, scope, batch, is_shared, &mut counts).await?;
+    for _ in 1..ATTEMPTS_MAX {
+        rejected = attempt(kv, scope, &rejected, true, &mut counts).await?;
+    }
+    counts.kept += rejected.len();
+    Ok(counts)
+}
+
+/// Counts the keys that are settled, and returns those whose write was rejected.
+async fn attempt(
+    kv: &Kv,
+    scope: &Scope,
+    batch: &[ExportItem],
+    is_shared: bool,
+    counts: &mut Counts,
+) -> Result<Vec<ExportItem>, KvError> {
+    let may_exist = |item: &ExportItem| is_shared || is_access_key(&item.key);
     let gets = batch
         .iter()
         .filter(|item| may_exist(item))
         .map(|item| op::get(&item.key));
     let mut found = kv.batch(gets.collect(), false).await?.into_iter();
-    let (mut counts, mut ops, now_ms) = (Counts::default(), Vec::new(), service::clock::system_clock()());
+    let (mark_key, now_ms) = (scope.mark_key(), service::clock::system_clock()());
+    let (mut created, mut ops, mut entries) = (Vec::new(), Vec::new(), Vec::new());
     for item in batch {
         match may_exist(item).then(|| found.next()).flatten() {
-            // An older backup may have been taken of a half-restored KV.
-            _ if item.key == RESTORE_UNFINISHED => counts.expired += 1,
+            // The backup may have been taken during a restore.
+            _ if item.key == RESTORE_UNFINISHED || item.key == mark_key => counts.expired += 1,
             Some(OpResult::Got(Some(found))) if item.key != REVISION => {
                 if serde_json::from_str::<Value>(item.value.get()).is_ok_and(|value| value == found.value) {
                     counts.present += 1;
-                    ops.extend(open_entry(item));
+                    entries.extend(open_entry(item));
                 } else {
                     counts.kept += 1;
                 }
@@ -183,20 +223,45 @@ async fn write(kv: &Kv, batch: &[ExportItem], is_resumed: bool) -> Result<Counts
             Some(OpResult::Failed(error)) => return Err(error),
             _ if item.expires_at_ms.is_some_and(|at| at <= now_ms) => counts.expired += 1,
             _ => {
-                counts.written += 1;
-                ops.push(creation(item, now_ms, is_resumed)?);
-                ops.extend(open_entry(item));
+                created.push(item);
+                ops.push(creation(item, now_ms, is_shared && item.key != REVISION)?);
+                entries.extend(open_entry(item));
             }
         }
     }
-    kv.batch(ops, false).await?.into_iter().try_for_each(OpResult::check)?;
-    Ok(counts)
+    ops.extend(entries.into_iter().filter(|entry| scope.contains(entry.target().0)));
+    let (mut results, mut rejected) = (kv.batch(ops, false).await?.into_iter(), Vec::new());
+    for (item, result) in created.into_iter().zip(&mut results) {
+        match result {
+            // A deleted key keeps its fence, which may have risen since the backup. The value gets the higher one.
+            OpResult::Put(Put::FenceTooLow { seen }) | OpResult::Cas(Swap::FenceTooLow { seen }) => {
+                rejected.push(ExportItem {
+                    fence: Some(seen),
+                    ..item.clone()
+                })
+            }
+            OpResult::Cas(Swap::Refused { .. }) => rejected.push(item.clone()),
+            result => {
+                result.check()?;
+                counts.written += 1;
+            }
+        }
+    }
+    results.try_for_each(OpResult::check)?;
+    Ok(rejected)
 }
 
-/// Writes a key that was absent a moment ago. If others may be writing, it is conditional, unless it needs an option of `put`.
-fn creation(item: &ExportItem, now_ms: u64, is_resumed: bool) -> Result<BatchOp, KvError> {
-    if is_resumed && item.expires_at_ms.is_none() && item.fence.is_none() {
-        return op::cas(&item.key, None, &item.value);
+/// Writes a key that was absent a moment ago. If others may be writing, it is conditional, unless it expires: older
+/// kvfronts ignore the `ttl_sec` of a CAS, and the key would stay forever.
+fn creation(item: &ExportItem, now_ms: u64, is_shared: bool) -> Result<BatchOp, KvError> {
+    if is_shared && item.expires_at_ms.is_none() {
+        return Ok(BatchOp::Cas {
+            key: item.key.clone(),
+            old: None,
+            version: Some(None),
+            new: item.value.clone(),
+            fence: item.fence,
+        });
     }
     Ok(BatchOp::Put {
         key: item.key.clone(),
@@ -232,11 +297,14 @@ fn open_entry(item: &ExportItem) -> Option<BatchOp> {
 
 #[cfg(test)]
 mod tests {
-    use kv_client::testing::FakeKv;
+    use kv_client::PutOptions;
+    use kv_client::testing::{Call, FakeKv};
     use serde_json::json;
 
     use super::*;
+    use crate::backup::file::Backup;
     use crate::backup::file::tests::{encoded, verified};
+    use crate::backup::scope::tests::prefix;
 
     #[tokio::test]
     async fn a_repeated_restore_keeps_what_was_written_or_deleted_since() {
@@ -250,9 +318,15 @@ mod tests {
         fake.set(RESTORE_UNFINISHED, &mark);
         fake.set("newer", "new");
         fake.set("same", "old");
-        assert!(KvRestore::check(fake.client(), Trailer::default()).await.is_err());
+        assert!(
+            KvRestore::check(fake.client(), Trailer::default(), Scope::Whole)
+                .await
+                .is_err()
+        );
 
-        let mut restore = KvRestore::check(fake.client(), backup.trailer).await.unwrap();
+        let mut restore = KvRestore::check(fake.client(), backup.trailer, Scope::Whole)
+            .await
+            .unwrap();
         restore.begin().await.unwrap();
         restore
             .write(backup.read().unwrap(), &mut Progress::start())
@@ -267,6 +341,85 @@ mod tests {
             restore.skipped(),
             "; 2 more were restored before; 1 more have a newer value, which was kept"
         );
-        assert!(KvRestore::check(fake.client(), backup.trailer).await.is_err());
+        assert!(
+            KvRestore::check(fake.client(), backup.trailer, Scope::Whole)
+                .await
+                .is_err()
+        );
+    }
+
+    fn backup_of(items: &Value) -> Backup {
+        let items: Vec<ExportItem> = serde_json::from_str(&items.to_string()).unwrap();
+        verified(&encoded(&items, &[])).unwrap()
+    }
+
+    /// The number of keys written, and what was skipped.
+    async fn restore_prefix(fake: &FakeKv, backup: &Backup, text: &str) -> anyhow::Result<(u64, String)> {
+        let mut restore = KvRestore::check(fake.client(), backup.trailer, prefix(text)).await?;
+        let mut progress = Progress::start();
+        restore.begin().await?;
+        restore.write(backup.read()?, &mut progress).await?;
+        assert!(fake.value(&prefix(text).mark_key()).is_some() && fake.value(RESTORE_UNFINISHED).is_none());
+        restore.finish().await?;
+        Ok((progress.keys, restore.skipped()))
+    }
+
+    #[tokio::test]
+    async fn the_restore_of_a_prefix_writes_no_other_key() {
+        let backup = backup_of(&json!([
+            {"key": "app", "value": 1},
+            {"key": "auth:key:revoked", "value": 1},
+            {"key": "delivery:1", "value": {"status": "pending", "timestamp": 1}},
+            {"key": "web", "value": 1},
+        ]));
+        let fake = FakeKv::start().await;
+        let revision = fake.with(|store| store.set(REVISION, &1));
+        fake.set("web", &2);
+        for text in ["a", "delivery:"] {
+            assert_eq!(restore_prefix(&fake, &backup, text).await.unwrap(), (1, String::new()));
+        }
+        assert_eq!(
+            fake.with(|store| store.keys("")),
+            ["app", REVISION, "delivery:1", "web"]
+        );
+        assert_eq!(fake.with(|store| store.version(REVISION)), Some(revision));
+        let error = restore_prefix(&fake, &backup, "w").await.unwrap_err().to_string();
+        assert!(error.starts_with(r#"the prefix "w" has the key "web""#), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_key_that_was_deleted_under_a_higher_fence_is_restored_and_keeps_that_fence() {
+        let fake = FakeKv::start().await;
+        let kv = fake.client();
+        let fenced = async |fence| {
+            let options = PutOptions { ttl: None, fence };
+            kv.put_with("k", "new", options).await.unwrap()
+        };
+        fenced(Some(9)).await;
+        kv.delete("k").await.unwrap();
+        let backup = backup_of(&json!([{"key": "k", "value": "old", "fence": 7}]));
+        assert_eq!(restore_prefix(&fake, &backup, "k").await.unwrap(), (1, String::new()));
+        assert_eq!(fake.value("k"), Some(json!("old")));
+        assert_eq!(fenced(Some(8)).await, Put::FenceTooLow { seen: 9 });
+    }
+
+    #[tokio::test]
+    async fn an_interrupted_restore_of_a_prefix_continues_and_keeps_what_is_written_meanwhile() {
+        let items = ["a", "k1", "k2", "k3"].map(|key| json!({"key": key, "value": "old"}));
+        let (backup, fake) = (backup_of(&json!(items)), FakeKv::start().await);
+        let mark = Mark {
+            backup: backup.trailer,
+            done: 1,
+        };
+        fake.set(&prefix("k").mark_key(), &mark);
+        assert!(restore_prefix(&fake, &backup_of(&json!([])), "k").await.is_err());
+        fake.before_next(Call::Batch, |store| drop(store.set("k2", "new")));
+        let skipped = "; 1 more were restored before; 1 more have a newer value, which was kept";
+        assert_eq!(
+            restore_prefix(&fake, &backup, "k").await.unwrap(),
+            (1, skipped.to_owned())
+        );
+        assert_eq!(fake.with(|store| store.keys("")), ["k2", "k3"]);
+        assert_eq!(fake.value("k2"), Some(json!("new")));
     }
 }

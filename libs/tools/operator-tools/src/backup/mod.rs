@@ -1,7 +1,7 @@
 //! `dronedispatch backup` and `restore`: the KV, the webhooks and the workflows of a running installation to a file, and back.
 //!
 //! - `save` and `restore` are the commands. `keys` writes the KV's part of a restore.
-//! - `services` finds the two services that have a database.
+//! - `scope` limits both to one prefix of keys. `services` finds the two services that have a database.
 //! - `file` has the format, `contents` says what a file holds, and `streams` opens files and pipes.
 
 mod city;
@@ -10,6 +10,7 @@ mod file;
 mod keys;
 mod restore;
 mod save;
+mod scope;
 mod services;
 mod streams;
 
@@ -17,12 +18,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, anyhow, ensure};
 use http_client::Credentials;
 use kv_client::{Kv, KvError, Options};
 use service::auth::ClientArgs;
+use service::secrets::hide_passwords;
 use snapshot::Service;
 
+use self::scope::{Prefix, Scope};
 use crate::keys::SecretSource;
 use crate::ports::{self, PortBase};
 use crate::{ended, run, screen};
@@ -34,7 +37,8 @@ const OUTAGE_MAX: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 const CREDENTIALS_ADVICE: &str = "`backup` and `restore` need an API_KEY with the role `admin`, or the installation's secret \
-    (SECRET_FILE, or `secret` in --data-dir). If API_KEY is set, it takes precedence over the secret";
+    (SECRET_FILE, or `secret` in --data-dir). If API_KEY is set, it takes precedence over the secret. \
+    With --prefix, the role `kv:PREFIX` is enough once all kvfronts are upgraded";
 
 /// The settings of both commands.
 #[derive(Debug, clap::Args)]
@@ -42,7 +46,7 @@ pub struct Args {
     /// The backup; `-` is standard output for `backup`, and standard input for `restore`
     file: PathBuf,
 
-    /// kvfront, http://host:port; several are separated by commas. By default the one on this machine
+    /// kvfront, http://host:port; several are separated by commas. By default the one on this machine, or for a prefix KVFRONT_URL
     #[arg(long, env = "KV_URL", value_name = "URL")]
     url: Option<String>,
 
@@ -61,6 +65,10 @@ pub struct Args {
     /// Exactly these parts, separated by commas. By default `backup` saves those that it finds, and `restore` all that the file has
     #[arg(long, value_enum, value_delimiter = ',', value_name = "PART")]
     parts: Option<Vec<Part>>,
+
+    /// Only the keys that begin with this, and no webhooks or workflows. For `restore`, only this prefix must be empty
+    #[arg(long, value_name = "PREFIX", conflicts_with_all = ["distributor_url", "workflow_url"])]
+    prefix: Option<Prefix>,
 
     #[command(flatten)]
     port_base: PortBase,
@@ -97,8 +105,30 @@ impl Args {
         self.parts.as_ref().is_none_or(|parts| parts.contains(&part.into()))
     }
 
-    fn kv_url(&self) -> anyhow::Result<String> {
-        self.port_base.url(self.url.as_deref(), ports::KVFRONT)
+    /// The scope that the command line names.
+    fn scope(&self) -> Option<Scope> {
+        self.prefix.clone().map(Scope::Prefix)
+    }
+
+    /// Fails if the command line asks for a service that the scope leaves out.
+    fn check_parts(&self, scope: &Scope) -> anyhow::Result<()> {
+        for service in Service::ALL {
+            ensure!(
+                scope.is_whole() || !self.requires(service),
+                "{scope} has no data of the {service} service; leave that out of `--parts`, and give no --{service}-url"
+            );
+        }
+        Ok(())
+    }
+
+    fn kv_url(&self, scope: &Scope) -> anyhow::Result<String> {
+        self.kv_url_or(scope, url_of_kv_commands().as_deref())
+    }
+
+    /// A prefix goes to the KV of the `kv` commands. A whole installation does not, because its services may be those of another one.
+    fn kv_url_or(&self, scope: &Scope, of_kv_commands: Option<&str>) -> anyhow::Result<String> {
+        let url = self.url.as_deref().or(of_kv_commands.filter(|_| !scope.is_whole()));
+        self.port_base.url(url, ports::KVFRONT)
     }
 
     fn credentials(&self, urls: &str) -> anyhow::Result<Credentials> {
@@ -107,8 +137,16 @@ impl Args {
         Ok(credentials)
     }
 
-    async fn connect(&self) -> anyhow::Result<Kv> {
-        let url = self.kv_url()?;
+    async fn connect(&self, scope: &Scope) -> anyhow::Result<Kv> {
+        let url = self.kv_url(scope)?;
+        screen::complain(&format!("using the KV at {:?}", hide_passwords(&url)));
+        let is_from_flag = self.url.is_some() && self.url != std::env::var("KV_URL").ok();
+        if let Some(other) = url_of_kv_commands().filter(|other| *other != url && !is_from_flag) {
+            screen::complain(&format!(
+                "warning: KVFRONT_URL is {:?}, but is not used here; choose the KV with KV_URL (--url)",
+                hide_passwords(&other)
+            ));
+        }
         let options = Options {
             request_timeout: REQUEST_TIMEOUT,
             ..Options::default()
@@ -120,6 +158,10 @@ impl Args {
             _ => Ok(kv),
         }
     }
+}
+
+fn url_of_kv_commands() -> Option<String> {
+    std::env::var("KVFRONT_URL").ok().filter(|url| !url.trim().is_empty())
 }
 
 /// The command `backup`.

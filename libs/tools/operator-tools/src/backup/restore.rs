@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, anyhow, ensure};
+use domain::keys::{DELIVERY_PREFIX, OPEN_PREFIX};
 use http_client::{Options, Response, StatusCode};
 use kv_client::KvError;
 use serde::Deserialize;
@@ -16,6 +17,7 @@ use snapshot::protocol::{Begin, Finish, Rows};
 
 use super::file::{Backup, Entry, ServicePage};
 use super::keys::{KvRestore, NotEmpty};
+use super::scope::Scope;
 use super::streams::open_input;
 use super::{Args, Part, Progress, REQUEST_TIMEOUT, with_retries};
 use crate::screen;
@@ -28,6 +30,7 @@ const IS_OPEN: &str = "the backup is of a closed installation, and this one is o
 /// The parts that will be written.
 struct Plan {
     backup: Backup,
+    scope: Scope,
     kv: Option<KvRestore>,
     services: BTreeMap<Service, Client>,
 }
@@ -40,7 +43,10 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     written.context("the restore is incomplete; fix the cause and run it again")?;
 
     let skipped = plan.kv.as_ref().map(KvRestore::skipped).unwrap_or_default();
-    screen::answer(&format!("restored {progress}{skipped}\n"))?;
+    screen::answer(&format!("restored {progress}{}{skipped}\n", plan.scope.suffix()))?;
+    if !plan.scope.is_whole() {
+        return Ok(());
+    }
     screen::complain(&plan.backup.contents.not_included());
     if plan.kv.is_some()
         && let Err(error) = check_api_keys(args, &plan.backup).await
@@ -56,16 +62,19 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
 impl Plan {
     async fn check(args: &Args) -> anyhow::Result<Self> {
         let backup = Backup::verify(open_input(&args.file).await?)?;
+        let scope = args.scope().unwrap_or_else(|| backup.scope().clone());
+        args.check_parts(&scope)?;
+        check_covered(&backup, &scope)?;
         let kv = if args.includes(Part::Kv) {
-            let kv = KvRestore::check(args.connect().await?, backup.trailer).await;
+            let kv = KvRestore::check(args.connect(&scope).await?, backup.trailer, scope.clone()).await;
             let kv = kv.map_err(|error| with_other_parts(error, &backup))?;
-            check_stays_closed(args, &backup).await?;
+            check_stays_closed(args, &backup, &scope).await?;
             Some(kv)
         } else {
             None
         };
         let mut services = BTreeMap::new();
-        for service in Service::ALL {
+        for service in Service::ALL.into_iter().filter(|_| scope.is_whole()) {
             match backup.services().get(&service) {
                 Some(version) if args.includes(service) => {
                     let client = check_service(args, &backup, service, *version).await?;
@@ -78,7 +87,12 @@ impl Plan {
                 None => {}
             }
         }
-        Ok(Self { backup, kv, services })
+        Ok(Self {
+            backup,
+            scope,
+            kv,
+            services,
+        })
     }
 
     async fn write(&mut self, progress: &mut Progress) -> anyhow::Result<()> {
@@ -131,6 +145,38 @@ impl Plan {
     }
 }
 
+/// Fails unless the backup has the keys of a prefix, and at least one.
+fn check_covered(backup: &Backup, scope: &Scope) -> anyhow::Result<()> {
+    if scope.is_whole() {
+        return Ok(());
+    }
+    ensure!(
+        backup.scope().covers(scope),
+        "it is a backup of {} only, which does not cover {scope}",
+        backup.scope()
+    );
+    let (mut reader, mark_key) = (backup.read()?, scope.mark_key());
+    let (mut has_keys, mut has_orders) = (false, false);
+    while let Some(item) = reader.next_key(scope)? {
+        if item.key == mark_key {
+            screen::complain(&format!(
+                "warning: {scope} was half restored when this backup was taken, so keys may be missing"
+            ));
+        } else {
+            has_keys = true;
+            has_orders |= item.key.starts_with(DELIVERY_PREFIX);
+        }
+    }
+    ensure!(has_keys, "it has no key with {scope}");
+    if has_orders {
+        screen::complain(&format!(
+            "warning: {scope} has orders, but not their entries under {OPEN_PREFIX}, without which no dispatcher finds an open order. \
+             Restore orders from a whole backup, without --prefix"
+        ));
+    }
+    Ok(())
+}
+
 /// Names the parts that can be restored beside a KV that has data.
 fn with_other_parts(error: anyhow::Error, backup: &Backup) -> anyhow::Error {
     let parts: Vec<_> = backup.services().keys().map(ToString::to_string).collect();
@@ -144,13 +190,13 @@ fn with_other_parts(error: anyhow::Error, backup: &Backup) -> anyhow::Error {
 }
 
 /// Rejects the backup of a closed installation if this one is open, unless `SECURE=0` asks for that.
-async fn check_stays_closed(args: &Args, backup: &Backup) -> anyhow::Result<()> {
+async fn check_stays_closed(args: &Args, backup: &Backup, scope: &Scope) -> anyhow::Result<()> {
     let is_open_wanted = std::env::var("SECURE").is_ok_and(|text| switch(&text) == Ok(false));
     // Existing scripts restore format 1 without `SECURE=0`, so it only gets the warning of `check_api_keys`.
     if !backup.contents.is_closed || backup.is_keys_only() || is_open_wanted {
         return Ok(());
     }
-    let response = request_keys(args)
+    let response = request_keys(args, scope)
         .await
         .context("cannot tell whether this installation is closed")?;
     ensure!(
@@ -209,7 +255,7 @@ async fn check_api_keys(args: &Args, backup: &Backup) -> anyhow::Result<()> {
         return Ok(());
     }
     let unchecked = "the restored API keys could not be checked";
-    let response = request_keys(args).await.context(unchecked)?;
+    let response = request_keys(args, &Scope::Whole).await.context(unchecked)?;
     ensure!(response.status() != StatusCode::NOT_FOUND, IS_OPEN);
     let keys: Keys = response.success().context(unchecked)?.json().await.context(unchecked)?;
     ensure!(
@@ -221,8 +267,8 @@ async fn check_api_keys(args: &Args, backup: &Backup) -> anyhow::Result<()> {
 }
 
 /// Sends `GET /keys`, to which an open installation responds with 404.
-async fn request_keys(args: &Args) -> anyhow::Result<Response> {
-    let urls = args.kv_url()?;
+async fn request_keys(args: &Args, scope: &Scope) -> anyhow::Result<Response> {
+    let urls = args.kv_url(scope)?;
     let options = Options::new(REQUEST_TIMEOUT, REQUEST_TIMEOUT);
     let client = http_client::Client::new(&args.credentials(&urls)?, options);
     Ok(with_retries(|| list_keys(&client, &urls)).await?)

@@ -8,47 +8,58 @@ use anyhow::{Context as _, ensure};
 use domain::keys::{BACKUP_RUNNING, REMOVED_DELIVERIES};
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use kv_client::{Kv, PutOptions, RESTORE_UNFINISHED};
+use kv_api::ExportItem;
+use kv_client::{Kv, PutOptions};
 use serde::de::IgnoredAny;
 use snapshot::Service;
 use snapshot::client::{Client, Error, Snapshot};
 
 use super::city::CityKeys;
 use super::file::{Encoder, ServicePage};
+use super::scope::Scope;
 use super::streams::Output;
 use super::{Args, Outage, Part, Progress, REQUEST_TIMEOUT, with_retries};
 use crate::screen;
 
 pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     ensure!(args.includes(Part::Kv), "--parts: every backup has the KV; add `kv`");
-    let kv = args.connect().await?;
-    ensure!(
-        with_retries(|| kv.get::<IgnoredAny>(RESTORE_UNFINISHED))
-            .await?
-            .is_none(),
-        "the KV holds only a part of a backup; finish that restore first"
-    );
-    let (clients, missing) = find_services(args).await?;
+    let scope = args.scope().unwrap_or_default();
+    args.check_parts(&scope)?;
+    let kv = args.connect(&scope).await?;
+    scope.check_finished(&kv).await?;
+    scope.check_surroundings(&kv).await?;
+    let (clients, missing) = match scope {
+        Scope::Whole => find_services(args).await?,
+        Scope::Prefix(_) => (Vec::new(), Vec::new()),
+    };
     let mut saving = Saving {
-        output: Output::open(&args.file).await?,
+        output: Output::open(&args.file, &scope).await?,
+        scope: &scope,
         encoder: Encoder::default(),
         progress: Progress::start(),
     };
     saving.add_services(&clients).await?;
     saving.add_keys(&kv).await?;
+    // It is probably misspelt, and a scheduled backup must not hide that.
+    ensure!(
+        scope.is_whole() || saving.progress.keys > 0,
+        "no backup was written: no key has {scope}"
+    );
 
     let (trailer, contents) = saving.encoder.finish()?;
     saving.output.write(&trailer).await?;
     let is_stdout = saving.output.is_stdout;
     saving.output.finish(&contents).await?;
     let without: String = missing.iter().map(|service| format!("; without {service}")).collect();
-    let summary = format!("saved {}{without}", saving.progress);
+    let summary = format!("saved {}{}{without}", saving.progress, scope.suffix());
     if is_stdout {
         screen::complain(&summary);
     } else {
         screen::answer(&format!("{summary}\n"))?;
     }
-    screen::complain(&contents.not_included());
+    if scope.is_whole() {
+        screen::complain(&contents.not_included());
+    }
     Ok(())
 }
 
@@ -103,13 +114,14 @@ async fn begin_snapshots(clients: &[Client]) -> Result<Vec<(Service, Snapshot)>,
     Ok(snapshots)
 }
 
-struct Saving {
+struct Saving<'a> {
+    scope: &'a Scope,
     output: Output,
     encoder: Encoder,
     progress: Progress,
 }
 
-impl Saving {
+impl Saving<'_> {
     /// Writes the header and the rows. A service that was never used is left out, so that a restore does not need it.
     async fn add_services(&mut self, clients: &[Client]) -> anyhow::Result<()> {
         let mut snapshots = with_retries(|| begin_snapshots(clients)).await?;
@@ -117,7 +129,9 @@ impl Saving {
         let versions = snapshots
             .iter()
             .map(|(service, snapshot)| (*service, snapshot.head.version));
-        self.output.write(&self.encoder.header(versions.collect())?).await?;
+        self.output
+            .write(&self.encoder.header(self.scope, versions.collect())?)
+            .await?;
         // They are read in turns, because a server closes a response that nobody reads.
         let mut pages = stream::select_all(snapshots.into_iter().map(|(service, snapshot)| {
             let pages = stream::try_unfold(snapshot, move |mut snapshot| async move {
@@ -134,9 +148,12 @@ impl Saving {
     }
 
     async fn add_keys(&mut self, kv: &Kv) -> anyhow::Result<()> {
-        let removes_orders = with_retries(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES))
-            .await?
-            .is_some();
+        let scope = self.scope;
+        // No prefix has both the orders and the count of the removed ones.
+        let removes_orders = scope.is_whole()
+            && with_retries(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES))
+                .await?
+                .is_some();
         let mut city = CityKeys::default();
         let mut next = Some(String::new());
         while let Some(after) = next {
@@ -148,16 +165,39 @@ impl Saving {
                 // A failure is ignored: a KV that accepts no writes cannot remove orders or chunks either, and the backup must still run.
                 let _ = kv.put_with(BACKUP_RUNNING, &true, options).await;
             }
-            let mut page = with_retries(|| kv.export(&after))
+            let mut page = with_retries(|| kv.export_prefix(scope.prefix(), &after))
                 .await
                 .context("no backup was written")?;
+            check_prefix(&page.items, scope)?;
             page.items
-                .retain(|item| !(removes_orders && item.key == BACKUP_RUNNING));
+                .retain(|item| scope.contains(&item.key) && !(removes_orders && item.key == BACKUP_RUNNING));
             page.items.iter().for_each(|item| city.add(item));
             self.output.write(&self.encoder.keys(&page.items)?).await?;
             self.progress.add(page.items.len(), 0);
             next = page.next;
         }
         city.check(kv).await.context("no backup was written")
+    }
+}
+
+/// Fails if the export has ignored the prefix.
+fn check_prefix(items: &[ExportItem], scope: &Scope) -> anyhow::Result<()> {
+    ensure!(
+        items.iter().all(|item| item.key.starts_with(scope.prefix())),
+        "no backup was written: GET /export returned keys without {scope}. Upgrade kvfront, and let no proxy remove the query"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backup::scope::tests::prefix;
+
+    #[test]
+    fn an_export_that_ignores_the_prefix_is_an_error() {
+        let items = [serde_json::from_str(r#"{"key":"web:1","value":1}"#).unwrap()];
+        assert!(check_prefix(&items, &prefix("app:")).is_err());
+        assert!(check_prefix(&items, &prefix("web:")).is_ok() && check_prefix(&items, &Scope::Whole).is_ok());
     }
 }

@@ -7,6 +7,7 @@ use snapshot::Service;
 use snapshot::client::Client;
 use snapshot::protocol::Status;
 
+use super::scope::Scope;
 use super::{Args, CREDENTIALS_ADVICE, Part, is_denied};
 use crate::ports::{self, Port};
 
@@ -68,7 +69,7 @@ impl Args {
     /// The URLs of this port on the machines of the kvfronts. A kvfront on an unusual port says nothing about the other ports: what
     /// listens there may belong to another installation.
     fn beside_kv(&self, port: Port) -> Vec<String> {
-        let (Ok(base), Ok(kv_urls)) = (self.port_base.known(), self.kv_url()) else {
+        let (Ok(base), Ok(kv_urls)) = (self.port_base.known(), self.kv_url(&Scope::Whole)) else {
             return Vec::new();
         };
         let kv_port = ports::KVFRONT.number(base);
@@ -92,6 +93,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+    use crate::backup::scope::tests::prefix;
 
     #[derive(Parser)]
     struct Command {
@@ -99,9 +101,21 @@ mod tests {
         args: Args,
     }
 
-    fn urls(flags: &str) -> Vec<String> {
+    fn args(flags: &str) -> Args {
         let words = ["backup", "file"].into_iter().chain(flags.split_whitespace());
-        Command::parse_from(words).args.urls(Service::Workflow)
+        Command::parse_from(words).args
+    }
+
+    fn urls(flags: &str) -> Vec<String> {
+        args(flags).urls(Service::Workflow)
+    }
+
+    #[test]
+    fn only_a_prefix_without_a_url_goes_to_the_kv_of_the_kv_commands() {
+        let url = |flags, scope| args(flags).kv_url_or(&scope, Some("http://b:1")).unwrap();
+        assert_eq!(url("", prefix("app:")), "http://b:1");
+        assert_eq!(url("--url http://a:1", prefix("app:")), "http://a:1");
+        assert_eq!(url("", Scope::Whole), "http://127.0.0.1:9000");
     }
 
     #[test]

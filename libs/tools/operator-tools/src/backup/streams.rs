@@ -11,7 +11,8 @@ use service::files::{NewFile, create_private};
 use tokio::io::AsyncWriteExt as _;
 
 use super::contents::Contents;
-use super::file::{Backup, has_header};
+use super::file::{Backup, scope_of};
+use super::scope::Scope;
 
 /// The name of standard input and output.
 const STANDARD: &str = "-";
@@ -26,12 +27,12 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) async fn open(path: &Path) -> anyhow::Result<Self> {
-        let opened = Self::try_open(path).await;
+    pub(super) async fn open(path: &Path, scope: &Scope) -> anyhow::Result<Self> {
+        let opened = Self::try_open(path, scope).await;
         opened.with_context(|| format!("cannot write {path:?}"))
     }
 
-    async fn try_open(path: &Path) -> anyhow::Result<Self> {
+    async fn try_open(path: &Path, scope: &Scope) -> anyhow::Result<Self> {
         let (stdout, old) = (duplicate(&io::stdout())?, path.metadata().ok());
         let identity = |file: &Metadata| (file.dev(), file.ino());
         // `/dev/stdout` may lead to a regular file, which must not be replaced under the shell that has opened it.
@@ -41,10 +42,9 @@ impl Output {
             _ if is_stdout => (stdout.into(), None),
             Some(old) if !old.is_file() => (tokio::fs::File::options().write(true).open(path).await?, None),
             old => {
-                ensure!(
-                    old.is_none_or(|old| old.len() == 0 || File::open(path).is_ok_and(|file| has_header(&file))),
-                    "it exists and is no backup; expected a new name, or that of an older backup"
-                );
+                if old.is_some_and(|old| old.len() > 0) {
+                    check_replaceable(path, scope)?;
+                }
                 let new = NewFile::create(path)?;
                 (new.file.try_clone()?.into(), Some(new))
             }
@@ -78,6 +78,17 @@ impl Output {
         }
         new.finish().map_err(|error| cannot_write(path, &error))
     }
+}
+
+/// Fails unless the file is a backup of no more than `scope`.
+fn check_replaceable(path: &Path, scope: &Scope) -> anyhow::Result<()> {
+    let older = File::open(path).ok().and_then(|file| scope_of(&file));
+    let older = older.context("it exists and is no backup; expected a new name, or that of an older backup")?;
+    ensure!(
+        scope.covers(&older),
+        "it is a backup of {older}, which one of {scope} cannot replace; choose another name"
+    );
+    Ok(())
 }
 
 /// Keeps only the text, because an `io::Error` of a closed pipe would end the command with success.
@@ -123,12 +134,14 @@ fn duplicate(stream: &impl AsFd) -> io::Result<File> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::file::tests::{encoded, verified};
+    use crate::backup::file::tests::{encoded, encoded_in, verified};
+    use crate::backup::scope::tests::prefix;
 
     async fn save(path: &Path, text: &str) -> anyhow::Result<()> {
-        let mut output = Output::open(path).await?;
+        let backup = verified(text)?;
+        let mut output = Output::open(path, backup.scope()).await?;
         output.write(text).await?;
-        output.finish(&verified(text)?.contents).await
+        output.finish(&backup.contents).await
     }
 
     fn with_key(key: &str) -> String {
@@ -142,7 +155,7 @@ mod tests {
         let (path, text) = (folder.path().join("backup"), with_key("b"));
         save(&path, &with_key("a")).await.unwrap();
         save(&path, &text).await.unwrap();
-        drop(Output::open(&path).await.unwrap());
+        drop(Output::open(&path, &Scope::Whole).await.unwrap());
         let error = save(&path, &encoded(&[], &[])).await.unwrap_err().to_string();
         assert!(
             error.contains("it has other keys, and the new backup has none"),
@@ -151,7 +164,25 @@ mod tests {
         assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
         assert_eq!(folder.path().read_dir().unwrap().count(), 1);
         std::fs::write(&path, "notes").unwrap();
-        assert!(Output::open(&path).await.is_err());
+        assert!(Output::open(&path, &Scope::Whole).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_backup_replaces_none_that_covers_other_keys() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("backup");
+        for (scope, replaces) in [
+            (prefix("app:"), true),
+            (prefix("app:"), true),
+            (prefix("app:x"), false),
+            (prefix("web:"), false),
+            (prefix("app"), true),
+            (Scope::Whole, true),
+            (prefix("app"), false),
+        ] {
+            let saved = save(&path, &encoded_in(&scope, &[], &[])).await;
+            assert_eq!(saved.is_ok(), replaces, "{scope}");
+        }
     }
 
     #[tokio::test]
@@ -169,7 +200,7 @@ mod tests {
         saved.unwrap();
         assert_eq!(Backup::verify(input.unwrap()).unwrap().trailer.keys, 1);
 
-        let (output, reader) = tokio::join!(Output::open(&path), tokio::fs::File::open(&path));
+        let (output, reader) = tokio::join!(Output::open(&path, &Scope::Whole), tokio::fs::File::open(&path));
         drop(reader);
         let mut output = output.unwrap();
         // More than a pipe holds, in case a child process of another test still has its reading end.

@@ -70,6 +70,11 @@ impl Job {
         Ok(job)
     }
 
+    /// The process group of the command.
+    pub(super) fn group(&self) -> Pid {
+        self.group
+    }
+
     /// Waits for the next signal to this process. Cancel safe.
     pub(super) async fn next_signal(&mut self) -> Signal {
         match self.signals.recv().await {

@@ -1,53 +1,20 @@
 //! `dronedispatch kv lock NAME -- CMD`: runs a command while it holds a lock.
 //!
-//! The lock is renewed three times within its time to live. The command gets `LOCK_FENCE` in its environment and should
-//! send it with its writes (`kv put --fence`), so that writes of a former holder are refused. If the lock is lost, or
-//! cannot be renewed before it expires, the command is ended.
-//!
-//! The command is a [`Job`]: the lock is released when all of its processes have ended.
+//! The command gets `LOCK_FENCE` in its environment and should send it with its writes (`kv put --fence`), so that writes
+//! of a former holder are rejected. If the lock is lost, or cannot be renewed before it expires, the command is ended.
 
-use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Command, ExitStatus};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::Context as _;
-use clap::{Args as ClapArgs, ValueEnum};
-use kv_client::{Acquired, Kv, LockGuard};
-use rustix::process::Signal;
+use clap::Args as ClapArgs;
+use kv_client::{Acquisition, Holder, Kv, KvError, LockGuard, LockRequest};
 use serde_json::json;
 use service::Shutdown;
 use service::settings::{non_negative, positive};
 
-use super::job::{Change, Job};
+use super::INTERRUPTED;
+use super::supervisor::{self, Lease, MisplacedCommand, OnLost, Policy, Renewal, TAKEN, Terms};
+use super::waiting::{self, Attempt};
 use crate::screen;
-
-/// Exit code: another client holds the lock.
-const HELD: u8 = 75;
-/// Exit code: the lock was lost and the command ended because of that.
-const LOST: u8 = 76;
-/// Exit code: the command cannot be started.
-const NOT_STARTED: u8 = 127;
-/// Exit code: Ctrl-C arrived before the command started.
-const INTERRUPTED: u8 = 130;
-/// Renewals within the time to live.
-const RENEWALS: u32 = 3;
-/// Pause between attempts while another client holds the lock.
-const ASK_AGAIN: Duration = Duration::from_millis(250);
-/// Pause between checks whether the command has ended.
-const JOB_POLL: Duration = Duration::from_millis(20);
-/// How long remaining processes of the command may take to end by themselves, such as one that writes its log.
-const REST: Duration = Duration::from_secs(1);
-/// Time between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_secs(5);
-
-/// What happens to the command when the lock is lost.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum OnLost {
-    /// It is ended: SIGTERM, and SIGKILL 5 s later.
-    Kill,
-    /// It is told about, and goes on.
-    Warn,
-}
 
 /// The settings of `kv lock`.
 #[derive(Debug, Clone, ClapArgs)]
@@ -66,202 +33,105 @@ pub struct Args {
     /// When the lock is lost while the command runs
     #[arg(long, value_enum, default_value = "kill")]
     pub on_lost: OnLost,
+    #[command(flatten)]
+    misplaced: MisplacedCommand,
     /// The command and its arguments; it gets LOCK_NAME and LOCK_FENCE in its environment
     #[arg(last = true, required = true, value_name = "CMD")]
     pub command: Vec<String>,
 }
 
-/// Takes the lock, runs the command, and releases the lock.
-pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: Shutdown) -> anyhow::Result<u8> {
-    let ttl = Duration::try_from_secs_f64(args.ttl).context("--ttl")?;
-    let guard = match acquire(kv, args, ttl, &shutdown).await? {
-        Acquired::Yes(guard) => guard,
-        Acquired::No(held) => {
-            let expires_in_sec = held.expires_in.map(|left| left.as_secs_f64());
-            print_result(
-                json,
-                &json!({"lock": args.name, "held": false, "expires_in_sec": expires_in_sec}),
-            );
-            let left = expires_in_sec.map_or_else(String::new, |sec| format!(", for up to {sec:.1} s"));
-            screen::complain(&format!("lock {:?}: somebody else holds it{left}", args.name));
-            return Ok(HELD);
-        }
-    };
-    let fence = guard.fence;
-    if shutdown.is_stopping() {
-        guard.release().await?;
-        return Ok(INTERRUPTED);
-    }
-    let job = match Job::start(&mut command(args, fence)) {
-        Ok(job) => job,
-        Err(error) => {
-            screen::complain(&format!(
-                "lock {:?}: cannot run {:?}: {error}",
-                args.name, args.command[0]
-            ));
-            guard.release().await?;
-            return Ok(NOT_STARTED);
-        }
-    };
-    let holder = LockHolder {
-        guard,
-        ttl,
-        on_lost: args.on_lost,
-        is_lost: false,
-        job,
-        ending: None,
-    };
-    let (status, lost, guard) = holder.hold().await?;
-    let code = if lost { LOST } else { exit_code(status) };
-    let released = guard.release().await;
-    print_result(
-        json,
-        &json!({"lock": args.name, "held": true, "fence": fence, "lost": lost, "exit_code": code}),
-    );
-    if let Err(error) = released {
-        screen::complain(&format!(
-            "lock {:?}: it was not given back and ends by itself: {error}",
-            args.name
-        ));
-    }
-    Ok(code)
-}
-
-/// With `--json`, prints the result. It goes to standard error, because standard output belongs to the command.
-fn print_result(json: bool, result: &serde_json::Value) {
-    if json {
-        screen::complain(&result.to_string());
-    }
-}
-
-async fn acquire(kv: &Kv, args: &Args, ttl: Duration, shutdown: &Shutdown) -> anyhow::Result<Acquired> {
+pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: &Shutdown) -> anyhow::Result<u8> {
     let owner = args.owner.clone().unwrap_or_else(|| {
         let user = std::env::var("USER").unwrap_or_else(|_| "somebody".to_owned());
         format!("{user}, process {}", std::process::id())
     });
-    let give_up = Instant::now() + Duration::try_from_secs_f64(args.wait).context("--wait")?;
-    loop {
-        let held = match kv.lock(&args.name, &owner, ttl).await? {
-            Acquired::No(held) => held,
-            guard => return Ok(guard),
-        };
-        let pause = held.expires_in.unwrap_or(ASK_AGAIN).min(ASK_AGAIN);
-        if Instant::now() + pause > give_up || !shutdown.sleep(pause).await {
-            return Ok(Acquired::No(held));
-        }
+    let terms = Terms {
+        label: format!("lock {:?}", args.name),
+        ttl: supervisor::ttl(args.ttl)?,
+        policy: Policy::OnLost(args.on_lost),
+        renewal_timeout: None,
+        command: &args.command,
+        json,
+        shutdown,
+    };
+    let mut holder = None;
+    let wait = Some(args.wait);
+    let guard = acquire(kv, &args.name, &owner, wait, &terms, |seen| holder = Some(seen.clone())).await?;
+    // Ctrl-C ends the wait like its time limit does.
+    match (guard, holder) {
+        (Some(guard), _) => hold(guard, &terms).await,
+        (None, Some(holder)) => Ok(give_up(&args.name, &holder, &terms)),
+        (None, None) => Ok(INTERRUPTED),
     }
 }
 
-fn command(args: &Args, fence: u64) -> Command {
-    let mut command = Command::new(&args.command[0]);
-    command
-        .args(&args.command[1..])
-        .env("LOCK_NAME", &args.name)
-        .env("LOCK_FENCE", fence.to_string());
-    command
-}
-
-/// The exit code, as in a shell: 128 plus the signal's number for a killed process.
-fn exit_code(status: ExitStatus) -> u8 {
-    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
-    code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
-}
-
-struct LockHolder {
-    guard: LockGuard,
-    ttl: Duration,
-    on_lost: OnLost,
-    is_lost: bool,
-    job: Job,
-    ending: Option<Ending>,
-}
-
-/// The progress of terminating the command's processes: first SIGTERM, later SIGKILL.
-struct Ending {
-    ask_at: Instant,
-    is_asked: bool,
-}
-
-impl Ending {
-    fn after(pause: Duration) -> Self {
-        Self {
-            ask_at: Instant::now() + pause,
-            is_asked: false,
-        }
-    }
-
-    fn go_on(&mut self, job: &Job) {
-        let now = Instant::now();
-        if now >= self.ask_at + GRACE {
-            job.signal(Signal::KILL);
-        } else if now >= self.ask_at && !self.is_asked {
-            self.is_asked = true;
-            job.signal(Signal::TERM);
-            // A stopped process cannot react to SIGTERM.
-            job.signal(Signal::CONT);
-        }
-    }
-}
-
-impl LockHolder {
-    /// Renews the lock until all processes of the command have ended. Returns the command's exit status, and whether it
-    /// ended because the lock was lost.
-    async fn hold(mut self) -> anyhow::Result<(ExitStatus, bool, LockGuard)> {
-        let mut next_renewal = Instant::now() + self.ttl / RENEWALS;
-        let (mut ended, mut is_asleep) = (None, false);
-        loop {
-            tokio::select! {
-                signal = self.job.next_signal() => self.job.signal(signal),
-                () = tokio::time::sleep(JOB_POLL) => {}
-            }
-            match ended {
-                Some(status) if self.job.is_gone() => {
-                    let is_because_lost = self.is_lost && self.on_lost == OnLost::Kill;
-                    return Ok((status, is_because_lost, self.guard));
+/// Waits for the lock, and passes each holder that it meets to `on_held`. Returns `None` at the time limit or on Ctrl-C.
+pub(super) async fn acquire(
+    kv: &Kv,
+    name: &str,
+    owner: &str,
+    wait_sec: Option<f64>,
+    terms: &Terms<'_>,
+    mut on_held: impl FnMut(&Holder),
+) -> Result<Option<LockGuard>, KvError> {
+    let ttl = terms.ttl;
+    let attempt = async |wait| {
+        let request = LockRequest { name, owner, ttl, wait };
+        match kv.acquire_unless(request, terms.shutdown.stopped()).await? {
+            Some(Acquisition::Granted(mut guard)) => {
+                // The response was late, or this process was suspended while it waited.
+                if guard.remaining() < ttl / 2 && !guard.renew(ttl).await? {
+                    let detail = format!("lock {name:?} expired before the command could start");
+                    return Err(KvError::Unavailable { detail });
                 }
-                Some(_) => {}
-                None => match self.job.poll()? {
-                    Change::Ended(status) => {
-                        ended = Some(status);
-                        self.ending.get_or_insert_with(|| Ending::after(REST));
-                    }
-                    Change::Stopped(by) => is_asleep = self.job.sleep(by).await?,
-                    Change::None => {}
-                },
+                Ok(Attempt::Granted(guard))
             }
-            if !self.is_lost && (is_asleep || Instant::now() >= next_renewal) {
-                self.renew().await;
-                next_renewal = Instant::now() + (self.ttl / RENEWALS).min(self.guard.remaining() / 2).max(JOB_POLL);
-                if self.is_lost && self.on_lost == OnLost::Kill {
-                    self.ending = Some(Ending::after(Duration::ZERO));
-                }
+            Some(Acquisition::Held(holder)) => {
+                on_held(&holder);
+                Ok(Attempt::Taken)
             }
-            if let Some(ending) = &mut self.ending {
-                ending.go_on(&self.job);
-            }
-            // The command continues only with a renewed lock: another client may have taken it while this process was
-            // suspended.
-            if std::mem::take(&mut is_asleep) && self.ending.is_none() {
-                self.job.wake();
-            }
+            None => Ok(Attempt::Interrupted),
         }
+    };
+    waiting::until_granted(&terms.label, wait_sec, terms.shutdown, attempt).await
+}
+
+/// Runs the command under the lock, and releases the lock.
+pub(super) async fn hold(guard: LockGuard, terms: &Terms<'_>) -> anyhow::Result<u8> {
+    let environment = [
+        ("LOCK_NAME", guard.name().to_owned()),
+        ("LOCK_FENCE", guard.fence.to_string()),
+    ];
+    let result = json!({"lock": guard.name(), "held": true, "fence": guard.fence});
+    supervisor::run(guard, terms, &environment, result).await
+}
+
+/// Says who holds the lock, and returns the exit code.
+pub(super) fn give_up(name: &str, holder: &Holder, terms: &Terms<'_>) -> u8 {
+    let expires_in_sec = holder.expires_in.map(|left| left.as_secs_f64());
+    // The holder's fence is left out, so that no script takes it for its own.
+    terms.print_result(&json!({"lock": name, "held": false, "owner": holder.owner, "expires_in_sec": expires_in_sec}));
+    let left = expires_in_sec.map_or_else(String::new, |sec| format!(", for up to {sec:.1} s"));
+    let owner = holder.owner.as_ref();
+    let owner = owner.map_or_else(String::new, |owner| format!(" (owner {owner:?})"));
+    screen::complain(&format!("{}: somebody else holds it{left}{owner}", terms.label));
+    TAKEN
+}
+
+impl Lease for LockGuard {
+    fn remaining(&self) -> Option<Duration> {
+        Some(Self::remaining(self))
     }
 
-    /// Renews the lock. Notes if it is lost, or if its time ended without an answer.
-    async fn renew(&mut self) {
-        let (name, left) = (self.guard.name().to_owned(), self.guard.remaining());
-        let why = match tokio::time::timeout(left, self.guard.renew(self.ttl)).await {
-            Ok(Ok(true)) => return,
-            Ok(Ok(false)) => "somebody else may hold it now".to_owned(),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => "nobody answered in time".to_owned(),
-        };
-        self.is_lost = self.guard.remaining().is_zero();
-        let what = if self.is_lost {
-            "it is lost"
+    async fn renew(&mut self, terms: &Terms<'_>) -> Result<Renewal, KvError> {
+        Ok(if Self::renew(self, terms.ttl).await? {
+            Renewal::Kept
         } else {
-            "it could not be renewed yet"
-        };
-        screen::complain(&format!("lock {name:?}: {what}: {why}"));
+            Renewal::Lost("somebody else may hold it now".to_owned())
+        })
+    }
+
+    async fn end(self) -> Result<(), KvError> {
+        self.release().await.map(drop)
     }
 }

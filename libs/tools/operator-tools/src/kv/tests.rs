@@ -1,3 +1,6 @@
+mod coordination;
+mod mistakes;
+
 use std::path::Path;
 
 use axum::routing::get;

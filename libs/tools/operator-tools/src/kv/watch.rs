@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args as ClapArgs;
 use http_client::{Client, Credentials, Options, StatusCode};
-use kv_api::{WatchChange, WatchGap, encode_key};
+use kv_api::{ErrorBody, WatchChange, WatchGap, encode_key};
+use kv_client::KvError;
 use serde_json::json;
 use service::Shutdown;
 use service::settings::at_least_one;
@@ -104,12 +105,13 @@ impl Watcher<'_> {
         let status = answer.status();
         if status != StatusCode::OK {
             let body = answer.bytes().await.unwrap_or_default();
-            let text = String::from_utf8_lossy(&body);
-            let error = anyhow::anyhow!("GET /watch was answered with {status}: {text}");
-            return if status.is_client_error() {
-                StreamEnd::Refused(error)
+            let parsed = serde_json::from_slice::<ErrorBody>(&body);
+            let text = parsed.map_or_else(|_| String::from_utf8_lossy(&body).into_owned(), |body| body.detail);
+            return if status.is_client_error() && status != StatusCode::TOO_MANY_REQUESTS {
+                let (status, detail) = (status.as_u16(), format!("GET {base}/watch: {text}"));
+                StreamEnd::Refused(KvError::Rejected { status, detail }.into())
             } else {
-                StreamEnd::Broke(error)
+                StreamEnd::Broke(anyhow::anyhow!("GET /watch was answered with {status}: {text}"))
             };
         }
         let mut events = Events::default();

@@ -3,7 +3,7 @@
 use super::super::evidence::Evidence;
 use super::super::{Action, Consistency, Outcome};
 use super::{Context, Next, Operation, Phase, Purpose};
-use crate::change::{Answer, Command};
+use crate::change::Answer;
 
 impl Operation {
     /// Whether the answers of these ranks are enough for this consistency.
@@ -46,7 +46,7 @@ impl Operation {
 
     /// This attempt changed nothing; an earlier one may have.
     pub(super) fn unavailable(&self, reason: String) -> Outcome {
-        if self.retry.may_be_repetition() && self.command != Command::Get {
+        if self.retry.may_be_repetition() && !self.command.is_read() {
             return self.not_settled(&format!("an earlier attempt may have taken effect; {reason}"));
         }
         Outcome::Unavailable {

@@ -76,14 +76,8 @@ impl Operation {
             .state
             .as_ref()
             .is_some_and(|state| state.is_expired(cx.now_unix_ms));
-        let answer = match evidence
-            .state
-            .as_ref()
-            .and_then(|state| state.value.clone().map(|value| (value, state.version)))
-        {
-            Some((value, version)) if !expired => Answer::Value { value, version },
-            _ => Answer::Absent,
-        };
+        let live = evidence.state.as_ref().filter(|_| !expired);
+        let answer = change::read(&self.command, live, cx.now_unix_ms);
         let copies = evidence.holders.len();
         if self.consistency == Consistency::One {
             // A spare holds nothing of most keys: its empty answer counts only when no home can still answer.
@@ -106,7 +100,8 @@ impl Operation {
         let Some(state) = evidence.state else {
             return self.begin_change(cx);
         };
-        if is_chosen || bites(Tooth::NoWriteBack) {
+        let hasty = bites(Tooth::InspectionWithoutWriteBack) && self.command == Command::Inspect;
+        if is_chosen || hasty || bites(Tooth::NoWriteBack) {
             // A quorum holds it, so it is chosen, and a lagging home may simply be given it.
             if self.read_repair {
                 let behind = evidence
@@ -238,11 +233,13 @@ impl Operation {
             (EarlierAttempt::Made(made), Some(state)) => change::repeated(&self.command, state, *made, ballot),
             _ => change::apply(&self.command, state.as_ref(), ballot, self.request()),
         };
+        if answer == Answer::ResultForgotten {
+            return self.unknown(cx, change::RESULT_FORGOTTEN);
+        }
         let is_new = matches!(earlier, EarlierAttempt::NotMade) && answer.tells_of_a_change();
         // A minority may have accepted an earlier attempt, which could still be chosen. Do not answer until that is ruled out.
-        let may_come_through = self.retry.may_be_repetition()
-            && self.command != Command::Get
-            && !matches!(earlier, EarlierAttempt::Made(_));
+        let may_come_through =
+            self.retry.may_be_repetition() && !self.command.is_read() && !matches!(earlier, EarlierAttempt::Made(_));
         let next = next.map(|mut next| {
             if state.is_none() {
                 // There is no previous state. As in `nothing`, changes up to the floor may have been dropped and are unknown.
@@ -271,7 +268,7 @@ impl Operation {
     /// promised no longer takes it. An attempt above it will prepare at this quorum, and find ours. Only blind writes replace a state
     /// without reading it, and lineages are limited in length; `since` accounts for both.
     fn earlier_attempt(&self, state: Option<&State>, floor: Ballot) -> EarlierAttempt {
-        if self.command == Command::Get || bites(Tooth::RetryTwice) || bites(Tooth::SilentRetry) {
+        if self.command.is_read() || bites(Tooth::RetryTwice) || bites(Tooth::SilentRetry) {
             return EarlierAttempt::NotMade;
         }
         if let Some(made) = state.and_then(|state| state.lineage.made_by(self.request())) {

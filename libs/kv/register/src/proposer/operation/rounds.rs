@@ -6,7 +6,7 @@ use super::super::round::Round;
 use super::super::{Action, Consistency, Outcome};
 use super::{Basis, Context, LostChange, Next, Operation, Phase, Purpose, Timer};
 use crate::ballot::{Ballot, SkewError};
-use crate::change::{self, Answer, Applied, Command};
+use crate::change::{self, Answer, Applied};
 use crate::message::Request;
 use crate::state::State;
 use crate::teeth::{Tooth, bites};
@@ -17,7 +17,7 @@ const READS_IN_FULL: u64 = 64;
 impl Operation {
     pub(super) fn begin(&mut self, cx: &mut Context<'_>, next: Next) {
         match next {
-            Next::Begin if self.command == Command::Get && !self.by_change => {
+            Next::Begin if self.command.is_read() && !self.by_change => {
                 self.start_round(cx, Phase::Read, Request::Read, self.spares_at_once);
             }
             Next::Begin if self.must_prepare() => self.begin_change(cx),

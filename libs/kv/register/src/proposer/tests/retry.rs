@@ -282,10 +282,32 @@ fn an_acquisition_is_repeated_only_while_it_holds() {
 
     cluster.run(&mut one, release("t"), never(2));
     let over = answer(cluster.run(&mut one, acquire("t"), again(1)));
-    assert!(matches!(over, Answer::LockHeld { expires_in_ms: 0, .. }), "{over:?}");
+    assert!(
+        matches!(
+            over,
+            Answer::LockHeld {
+                was_granted: true,
+                fence: None,
+                expires_in_ms: 0,
+                ..
+            }
+        ),
+        "{over:?}"
+    );
     cluster.run(&mut one, acquire("u"), never(3));
     let held = answer(cluster.run(&mut one, acquire("t"), again(1)));
-    assert!(matches!(held, Answer::LockHeld { expires_in_ms: 1.., .. }), "{held:?}");
+    assert!(
+        matches!(
+            held,
+            Answer::LockHeld {
+                was_granted: true,
+                fence: Some(_),
+                expires_in_ms: 1..,
+                ..
+            }
+        ),
+        "{held:?}"
+    );
 }
 
 #[test]
@@ -337,4 +359,44 @@ fn the_end_of_a_value_is_nobodys_change() {
         matches!(repeated, Answer::NotSwapped { .. }),
         "it was not made: {repeated:?}"
     );
+}
+
+const INCREMENT: Command = Command::Increment {
+    by: 1,
+    ttl_ms: None,
+    fence: None,
+};
+
+#[test]
+fn a_repeated_increment_returns_the_value_that_it_made() {
+    let (mut cluster, mut one, mut other) = (Cluster::new(), coordinator(1), coordinator(2));
+    // Small request ids, so that some equal a result.
+    let first = answer(cluster.run(&mut one, INCREMENT, Retry::First(RequestId(2))));
+    assert!(matches!(first, Answer::Incremented { value: 1, .. }), "{first:?}");
+    for request in [1, 3] {
+        cluster.run(&mut one, INCREMENT, Retry::First(RequestId(request)));
+        assert_eq!(cluster.rounds, 1, "the remembered state saves the prepare");
+    }
+    assert_eq!(cluster.value(0), Some("3"));
+    cluster.run(&mut one, cas(json!(3), "\"text\""), never(4));
+    assert_eq!(answer(cluster.run(&mut other, INCREMENT, again(2))), first);
+    assert_eq!(cluster.value(0), Some("\"text\""));
+}
+
+#[test]
+fn an_increment_whose_result_is_not_remembered_has_an_unknown_outcome() {
+    let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
+    cluster.run(&mut one, put("5"), Retry::First(RequestId(1)));
+    assert_cannot_tell(&cluster.run(&mut one, INCREMENT, again(1)));
+    assert_eq!(cluster.value(0), Some("5"));
+}
+
+#[test]
+fn an_inspection_takes_one_round() {
+    let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
+    cluster.run(&mut one, acquire("t"), never(1));
+    let before = cluster.nodes.clone();
+    let seen = answer(cluster.run(&mut one, Command::Inspect, never(2)));
+    assert!(matches!(seen, Answer::Inspected { holder: Some(_), .. }), "{seen:?}");
+    assert_eq!((cluster.rounds, cluster.nodes), (1, before));
 }

@@ -1,0 +1,159 @@
+//! `GET /count` and `DELETE /kv`: all keys with a prefix.
+
+use axum::body::Bytes;
+use axum::extract::{FromRequest, Request, State};
+use kv_api::{
+    CountAnswer, CountQuery, DeletePrefixAnswer, DeletePrefixQuery, MAX_KEY_BYTES, REQUEST_ID_HEADER, ScanQuery,
+};
+use kv_http::{Call, Checks, NoBody};
+use service::auth::Principal;
+use service::http::route::Input;
+use service::http::{ApiError, Json, Query};
+
+use super::kv::{SCAN_OPERATIONS, range_of};
+use super::rights::{self, Action};
+use super::state::Api;
+use crate::answers::OpError;
+use crate::prefix::{self, Interrupted};
+use crate::scan::ScanRange;
+
+/// Headers by which a sender means to limit a delete, or to make its retry do nothing. [`Checks`] has the conditional ones.
+const UNSUPPORTED_HEADERS: [&str; 6] = [
+    REQUEST_ID_HEADER,
+    "Idempotency-Key",
+    "Range",
+    "Fence",
+    "Dry-Run",
+    "X-Dry-Run",
+];
+
+pub(super) async fn count(
+    State(api): State<Api>,
+    principal: Principal,
+    Query(CountQuery { prefix, after }): Query<CountQuery>,
+    checks: Checks,
+    _: NoBody,
+) -> Result<Json<CountAnswer>, ApiError> {
+    rights::check(&principal, &prefix, Action::List)?;
+    checks.unconditional(Call::List)?;
+    let range = forward(prefix, after)?;
+    api.run_sized(SCAN_OPERATIONS, move |ops| async move {
+        prefix::count(&ops.engine, range).await
+    })
+    .await
+    .map(Json)
+}
+
+pub(super) async fn delete(
+    State(api): State<Api>,
+    principal: Principal,
+    Query(DeletePrefixQuery { prefix, after }): Query<DeletePrefixQuery>,
+    checks: Checks,
+    unsupported: Unsupported,
+) -> Result<Json<DeletePrefixAnswer>, ApiError> {
+    let invalid = |problem: String| ApiError::invalid(format!("prefix: {problem}")).with_field("prefix");
+    if prefix.is_empty() {
+        return Err(invalid(format!(
+            "it is empty, which would delete all keys; 1 to {MAX_KEY_BYTES} bytes are expected"
+        )));
+    }
+    // Every role that may list all keys with a prefix may also delete each of them.
+    rights::check(&principal, &prefix, Action::List)?;
+    checks.unconditional(Call::DeletePrefix)?;
+    unsupported.reject()?;
+    let range = forward(prefix, after)?;
+    if let Some(reserved) = prefix::reserved_prefix_of(&range.prefix) {
+        return Err(invalid(format!(
+            "got {:?}; a prefix outside {reserved} is expected, because API keys and the audit log are never deleted by prefix",
+            range.prefix
+        )));
+    }
+    let ended = api.run_sized(SCAN_OPERATIONS.max(prefix::STEP_KEYS), move |ops| async move {
+        let ended = prefix::delete(&ops.engine, range.clone()).await;
+        let deleted = ended
+            .as_ref()
+            .map_or_else(|stopped| stopped.progress.deleted, |answer| answer.deleted);
+        if deleted > 0 {
+            tracing::info!(prefix = ?range.prefix, deleted, by = ?principal.name, "keys were deleted by prefix");
+        }
+        Ok(ended)
+    });
+    Ok(Json(ended.await??))
+}
+
+fn forward(prefix: String, after: Option<String>) -> Result<ScanRange, ApiError> {
+    range_of(ScanQuery {
+        prefix,
+        after,
+        ..ScanQuery::default()
+    })
+}
+
+impl From<Interrupted> for ApiError {
+    fn from(Interrupted { cause, progress }: Interrupted) -> Self {
+        let is_unchanged = progress.deleted == 0 && !matches!(cause, OpError::Unknown(_));
+        let mut error = Self::from(cause).with_fields(&progress);
+        if is_unchanged {
+            return error;
+        }
+        // The cause describes one key, and what it says about changes is not true of the request.
+        let cause = error.detail.replace("; nothing was changed", "");
+        error.detail = format!(
+            "the delete stopped after at least {} keys; repeat it to delete the rest: {cause}",
+            progress.deleted
+        );
+        error.with_unknown_outcome()
+    }
+}
+
+/// The name of a header or of the body, if the request has one that a prefix delete would ignore.
+#[derive(Debug)]
+pub(super) struct Unsupported(Option<&'static str>);
+
+impl<S: Send + Sync> FromRequest<S> for Unsupported {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+        let headers = request.headers();
+        let header = UNSUPPORTED_HEADERS.into_iter().find(|name| headers.contains_key(*name));
+        let body = Bytes::from_request(request, &()).await;
+        let body = body.map_err(|rejection| ApiError::new(rejection.status(), rejection.body_text()))?;
+        let has_body = !matches!(body.trim_ascii(), b"" | b"{}" | b"null");
+        Ok(Self(header.or(has_body.then_some("body"))))
+    }
+}
+
+impl Input for Unsupported {}
+
+impl Unsupported {
+    fn reject(self) -> Result<(), ApiError> {
+        let Some(name) = self.0 else { return Ok(()) };
+        let detail = format!(
+            "{name}: a prefix delete takes none, only prefix and after in its query. Ignoring it could widen the request's effect, \
+             so nothing was done"
+        );
+        Err(ApiError::malformed(detail).with_field(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_api::DeletePrefixFailure;
+
+    use super::*;
+
+    #[test]
+    fn only_an_error_before_any_change_lacks_the_outcome() {
+        let refused = || OpError::Refused("no space".to_owned());
+        let unknown = OpError::Unknown("a timeout".to_owned());
+        for (cause, deleted, is_unchanged) in [(refused(), 0, true), (refused(), 5, false), (unknown, 0, false)] {
+            let next = Some("k".to_owned());
+            let progress = DeletePrefixFailure { deleted, next };
+            let error = ApiError::from(Interrupted { cause, progress });
+            let body = error.body();
+            assert!(error.status == 503 && body["deleted"] == deleted && body["next"] == "k");
+            assert_eq!(body["outcome"].is_null(), is_unchanged, "{body}");
+            assert_eq!(error.detail.contains("nothing was changed"), is_unchanged, "{body}");
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The waiters of one lock in this kvfront. Only the one whose turn it is asks the store, so a release causes one attempt per kvfront.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use register::State;
+use register::change::LockHolder;
+use tokio::sync::{OwnedMutexGuard, watch};
+use tokio::time::{Instant, sleep_until};
+
+use super::history::History;
+
+/// A lock of which nothing was heard for this long is read, in case the subscription hangs.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// A later expiry is treated as this one, which keeps the timer in range. The checks move it on.
+const FARTHEST_EXPIRY: Duration = Duration::from_secs(3_600);
+
+/// What a waiter asks of the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    Acquire,
+    /// A read. Unlike a rejected acquisition it writes nothing, and does not delay the holder's renewal.
+    Inspect,
+}
+
+/// Counts what the subscription has told of a lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct NewsCount(u64);
+
+#[derive(Debug, Clone, Copy)]
+struct Outlook {
+    news: NewsCount,
+    /// When the lock is expected to be free.
+    free_at: Instant,
+    check_at: Instant,
+}
+
+impl Outlook {
+    fn expect_free_in(&mut self, left_ms: u64) {
+        let now = Instant::now();
+        self.free_at = now + Duration::from_millis(left_ms).min(FARTHEST_EXPIRY);
+        self.check_at = now + CHECK_EVERY;
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Line {
+    turn: Arc<tokio::sync::Mutex<()>>,
+    outlook: watch::Sender<Outlook>,
+    history: Mutex<History>,
+}
+
+impl Line {
+    /// Of a lock that may be free.
+    pub(super) fn new() -> Self {
+        let now = Instant::now();
+        let outlook = Outlook {
+            news: NewsCount(0),
+            free_at: now,
+            check_at: now,
+        };
+        Self {
+            turn: Arc::default(),
+            outlook: watch::Sender::new(outlook),
+            history: Mutex::default(),
+        }
+    }
+
+    /// Waits until those who came earlier have left.
+    pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.turn).lock_owned().await
+    }
+
+    /// Waits until there is a reason to ask the store.
+    pub(super) async fn next_step(&self) -> Step {
+        let mut outlook = self.outlook.subscribe();
+        loop {
+            let Outlook { free_at, check_at, .. } = *outlook.borrow_and_update();
+            // Checked without the timer, which would add a millisecond.
+            match Instant::now() {
+                now if free_at <= now => return Step::Acquire,
+                now if check_at <= now => return Step::Inspect,
+                _ => {}
+            }
+            tokio::select! {
+                _ = outlook.changed() => {}
+                () = sleep_until(free_at.min(check_at)) => {}
+            }
+        }
+    }
+
+    /// Take it before a step, for [`Self::answered`].
+    pub(super) fn news(&self) -> NewsCount {
+        self.outlook.borrow().news
+    }
+
+    /// The store has answered that the lock is held for `left_ms`, or free. News that came meanwhile prevails: the answer may be older, and
+    /// if it is newer, more news will follow.
+    pub(super) fn answered(&self, before: NewsCount, left_ms: u64) {
+        self.outlook.send_if_modified(|outlook| {
+            let is_current = outlook.news == before;
+            if is_current {
+                outlook.expect_free_in(left_ms);
+            }
+            is_current
+        });
+    }
+
+    /// The subscription shows the lock's next state.
+    pub(super) fn changed(&self, state: &State, now_unix_ms: u64) {
+        self.history().add(&state.lineage);
+        let left_ms = LockHolder::of(state).map_or(0, |holder| holder.expires_at_ms.saturating_sub(now_unix_ms));
+        self.outlook.send_modify(|outlook| {
+            outlook.news.0 += 1;
+            outlook.expect_free_in(left_ms);
+        });
+    }
+
+    /// The lock may have changed unnoticed.
+    pub(super) fn check_now(&self) {
+        self.outlook.send_modify(|outlook| {
+            outlook.news.0 += 1;
+            outlook.check_at = Instant::now();
+        });
+    }
+
+    pub(super) fn history(&self) -> MutexGuard<'_, History> {
+        // Nothing panics while it is held.
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use register::change::{Command, apply};
+    use register::{Ballot, RequestId};
+
+    use super::*;
+
+    fn released() -> State {
+        let delete = Command::Delete {
+            version: None,
+            fence: None,
+        };
+        apply(&delete, None, Ballot::ZERO, RequestId(1)).next.unwrap()
+    }
+
+    /// The next step, and how long it took on the paused clock.
+    async fn timed_step(line: &Line) -> (Step, Duration) {
+        let started = Instant::now();
+        (line.next_step().await, started.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_held_lock_is_tried_at_its_expiry_and_checked_until_then() {
+        let line = Line::new();
+        assert_eq!(timed_step(&line).await, (Step::Acquire, Duration::ZERO));
+        line.answered(line.news(), u64::MAX);
+        assert_eq!(timed_step(&line).await, (Step::Inspect, CHECK_EVERY));
+        line.answered(line.news(), 300);
+        assert_eq!(timed_step(&line).await, (Step::Acquire, Duration::from_millis(300)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_release_that_overtakes_the_rejection_is_not_lost() {
+        let line = Line::new();
+        let before = line.news();
+        line.changed(&released(), 0);
+        line.answered(before, 30_000);
+        assert_eq!(timed_step(&line).await, (Step::Acquire, Duration::ZERO));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejection_from_before_the_subscription_is_checked() {
+        let line = Line::new();
+        line.answered(line.news(), 30_000);
+        let before = line.news();
+        line.check_now();
+        line.answered(before, 30_000);
+        assert_eq!(timed_step(&line).await, (Step::Inspect, Duration::ZERO));
+    }
+}

@@ -1,0 +1,15 @@
+//! Locks beyond single commands, on either engine.
+//!
+//! - `status`: who holds a lock, and the list of those that are held.
+//! - `waiters`: the acquisitions that wait in this kvfront, and their one subscription to changes of locks.
+//! - `line`: the waiters of one lock, of which only the first acts. `waiter`: one acquisition, from its arrival to its response.
+//! - `history`: what the subscription has shown of a lock, which keeps a `Request-Id` valid for longer than the lock remembers it.
+
+mod history;
+mod line;
+pub(crate) mod status;
+mod waiter;
+mod waiters;
+
+pub(crate) use self::waiter::Acquisition;
+pub(crate) use self::waiters::{MAX_LOCK_WAITERS, Waiters};

@@ -1,0 +1,279 @@
+//! One acquisition with `wait_sec`, from its arrival to its response.
+//!
+//! All its attempts have the same token and request id, so an attempt whose outcome is unknown is resolved by the next.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kv_api::{AnswerError, LockAnswer};
+use register::HlcTime;
+use register::change::{Answer, Command};
+use register::proposer::Retry;
+use tokio::sync::{OwnedMutexGuard, oneshot};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::line::Step;
+use super::status::inspection;
+use super::waiters::Place;
+use crate::answers::OpError;
+use crate::clocks::Clocks;
+use crate::engine::Engine;
+use crate::front::{KeyCommand, retry_of};
+
+/// The pause after a failed step.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// For this long, a client's first attempt is made as such. That is well within what a lock remembers.
+const FIRST_ATTEMPT_FOR: Duration = Duration::from_secs(1);
+/// Attempts in a row whose outcome is unknown although the lock could be read before each. The lock has then forgotten the answer.
+const UNKNOWN_OUTCOMES_MAX: u32 = 3;
+/// Attempts to release a lock whose token no client has got.
+const RELEASE_ATTEMPTS: u32 = 3;
+
+type Client = oneshot::Sender<Result<LockAnswer, OpError>>;
+
+/// A checked request to acquire a lock, and how long it may wait.
+#[derive(Debug)]
+pub(crate) struct Acquisition {
+    pub(super) command: KeyCommand,
+    /// As the client sent it.
+    pub(super) retry: Retry,
+    arrived: Instant,
+    deadline: Instant,
+}
+
+impl Acquisition {
+    /// One that arrives now.
+    pub(crate) fn new(command: KeyCommand, wait: Duration, clocks: &Clocks) -> Self {
+        let arrived = Instant::now();
+        Self {
+            retry: retry_of(command.request, clocks),
+            command,
+            arrived,
+            deadline: arrived + wait,
+        }
+    }
+
+    /// Whether the client has named it, and so may send it again.
+    fn is_named(&self) -> bool {
+        self.command.request.is_some()
+    }
+}
+
+/// See the [module](self).
+pub(super) struct Waiter {
+    place: Place,
+    turn: Option<OwnedMutexGuard<()>>,
+    acquisition: Acquisition,
+    /// Up to this time, the request has not taken effect. `None` while that is not known of the client's earlier attempts.
+    without_effect_until: Option<HlcTime>,
+    /// An attempt may have taken the lock.
+    is_in_doubt: bool,
+    unknown_outcomes: u32,
+    /// The last step has failed.
+    has_failed: bool,
+}
+
+impl Waiter {
+    pub(super) fn new(place: Place, acquisition: Acquisition) -> Self {
+        let is_in_doubt = acquisition.retry.may_be_repetition();
+        Self {
+            without_effect_until: (!is_in_doubt).then(|| place.waiters.ops.engine.clocks().tick()),
+            place,
+            turn: None,
+            acquisition,
+            is_in_doubt,
+            unknown_outcomes: 0,
+            has_failed: false,
+        }
+    }
+
+    /// Waits, and responds.
+    pub(super) async fn serve(mut self, mut client: Client) {
+        let result = self.wait(&mut client).await;
+        self.turn = None;
+        let is_granted = result.as_ref().is_ok_and(|answer| answer.ok);
+        let is_unknown = matches!(result, Err(OpError::Unknown(_)));
+        let is_delivered = client.send(result).is_ok();
+        // The lock of a named request must stay: a retry may have got its token, and would not notice the release.
+        if (is_unknown || is_granted && !is_delivered) && !self.acquisition.is_named() {
+            self.release().await;
+        }
+    }
+
+    async fn wait(&mut self, client: &mut Client) -> Result<LockAnswer, OpError> {
+        let (stop, deadline) = (self.place.waiters.stop.clone(), self.acquisition.deadline);
+        // Once the time is up, one answer of the store decides. A lock that it shows as free is still tried.
+        let mut is_free = false;
+        loop {
+            let step = tokio::select! {
+                biased;
+                () = client.closed() => return Err(self.interrupted("the client has hung up")),
+                () = stop.stopped() => return Err(self.interrupted("this kvfront is stopping; try another one, or again shortly")),
+                () = sleep_until(deadline) => if is_free || self.may_hold() { Step::Acquire } else { Step::Inspect },
+                step = self.next_step() => step,
+            };
+            let (began, news) = (Instant::now(), self.place.line.news());
+            let answer = match self.ask(step).await {
+                Ok(answer) => answer,
+                Err(error) => {
+                    self.go_on_after(error, step)?;
+                    continue;
+                }
+            };
+            self.has_failed = false;
+            let (left_ms, is_final) = self.take_in(&answer)?;
+            self.place.line.answered(news, left_ms);
+            is_free = matches!(answer, Answer::Inspected { holder: None, .. });
+            let is_resolved = step == Step::Acquire || !is_free && !self.may_hold();
+            if is_final || is_resolved && Instant::now() >= deadline {
+                let mut response = LockAnswer::of_lock(answer)?;
+                // Rounded down, and the TTL starts after the attempt began: the holder never overestimates its time.
+                let waited = Duration::from_millis(millis(began - self.acquisition.arrived));
+                response.waited_sec = response.ok.then_some(waited.as_secs_f64());
+                return Ok(response);
+            }
+            self.place.waiters.subscribe();
+        }
+    }
+
+    /// Waits until there is something to do.
+    async fn next_step(&mut self) -> Step {
+        if self.has_failed {
+            sleep(RETRY_PAUSE).await;
+            // A read that fails leaves no doubt, so reads find out when the store is back.
+            return Step::Inspect;
+        }
+        if self.may_hold() {
+            return Step::Acquire;
+        }
+        let (line, turn) = (&self.place.line, &mut self.turn);
+        let in_turn = async {
+            if turn.is_none() {
+                *turn = Some(line.turn().await);
+            }
+            line.next_step().await
+        };
+        tokio::select! {
+            step = in_turn => step,
+            // The client's retry has got the lock elsewhere. The attempt returns the same result.
+            _ = self.place.took_effect.changed() => Step::Acquire,
+        }
+    }
+
+    /// Holds an operation's slot only for the step.
+    async fn ask(&self, step: Step) -> Result<Answer, OpError> {
+        let (engine, command) = (self.engine(), &self.acquisition.command);
+        let _slot = engine.admit(1).await?;
+        let answer = match step {
+            Step::Acquire => engine.run_as(command.clone(), self.retry()).await,
+            Step::Inspect => engine.run(inspection(command.key.clone())).await,
+        };
+        Ok(answer?.into_inner())
+    }
+
+    /// What the store must know of other attempts at this request.
+    fn retry(&self) -> Retry {
+        let (Acquisition { retry, arrived, .. }, request) = (&self.acquisition, self.acquisition.retry.request());
+        let is_alone = !self.acquisition.is_named() || arrived.elapsed() < FIRST_ATTEMPT_FOR;
+        match self.without_effect_until {
+            None => *retry,
+            Some(_) if is_alone && !self.may_hold() && !retry.may_be_repetition() => *retry,
+            Some(known) => {
+                // The subscription starts moments after the first rejection. In between, as for any first attempt, no retry is expected to
+                // come and go. An attempt in doubt gets no such credit.
+                let subscribed_at = self.place.waiters.subscribed_at();
+                let known = if self.may_hold() {
+                    known
+                } else {
+                    known.max(subscribed_at)
+                };
+                let until = self.place.line.history().without_effect_until(request, known);
+                Retry::Repeated {
+                    request,
+                    not_before: until.next(),
+                }
+            }
+        }
+    }
+
+    /// Returns how long the lock is held, in milliseconds, and whether the answer ends the wait.
+    fn take_in(&mut self, answer: &Answer) -> Result<(u64, bool), OpError> {
+        match *answer {
+            Answer::Locked { expires_in_ms, .. } => Ok((expires_in_ms, true)),
+            Answer::LockHeld {
+                expires_in_ms,
+                was_granted,
+                ..
+            } => {
+                (self.is_in_doubt, self.unknown_outcomes) = (false, 0);
+                self.without_effect_until = Some(self.engine().clocks().tick());
+                // A request that has had the lock must not get it again.
+                Ok((expires_in_ms, was_granted || *self.place.took_effect.borrow()))
+            }
+            Answer::Inspected { expires_in_ms, .. } => Ok((expires_in_ms, false)),
+            _ => Err(AnswerError::unexpected(answer).into()),
+        }
+    }
+
+    /// Notes a failed step. Returns an error if it ends the wait.
+    fn go_on_after(&mut self, error: OpError, step: Step) -> Result<(), OpError> {
+        let may_pass = match error {
+            OpError::Unknown(_) if step == Step::Acquire => {
+                (self.is_in_doubt, self.unknown_outcomes) = (true, self.unknown_outcomes + 1);
+                self.unknown_outcomes < UNKNOWN_OUTCOMES_MAX
+            }
+            OpError::Unknown(_) | OpError::Unavailable { .. } | OpError::NotStarted(_) => true,
+            _ => false,
+        };
+        self.has_failed = true;
+        match error {
+            _ if may_pass && Instant::now() + RETRY_PAUSE < self.acquisition.deadline => Ok(()),
+            OpError::Unavailable { .. } | OpError::NotStarted(_) if self.may_hold() => Err(OpError::Unknown(
+                "the store cannot be asked whether an earlier attempt took the lock".to_owned(),
+            )),
+            error => Err(error),
+        }
+    }
+
+    fn interrupted(&self, reason: &str) -> OpError {
+        if self.may_hold() {
+            OpError::Unknown(reason.to_owned())
+        } else {
+            OpError::Refused(reason.to_owned())
+        }
+    }
+
+    /// Frees the lock if this request holds it. Otherwise the other waiters would wait for its expiry.
+    async fn release(&self) {
+        let Command::Acquire { token, .. } = &self.acquisition.command.command else {
+            return;
+        };
+        let release = KeyCommand {
+            command: Command::Release {
+                token: Some(Arc::clone(token)),
+            },
+            ..KeyCommand::get(self.acquisition.command.key.clone())
+        };
+        for _ in 0..RELEASE_ATTEMPTS {
+            match self.engine().run(release.clone()).await {
+                Ok(_) => return,
+                Err(error) => {
+                    tracing::warn!(%error, lock = ?release.key.name(), "cannot release a lock that no client has got")
+                }
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn may_hold(&self) -> bool {
+        self.is_in_doubt || *self.place.took_effect.borrow()
+    }
+
+    fn engine(&self) -> &Engine {
+        &self.place.waiters.ops.engine
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,213 @@
+//! All acquisitions that wait in this kvfront: their limit, their lines, and the subscription that wakes them.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kv_api::LockAnswer;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use register::{HlcTime, Key, RequestId, State};
+use service::Shutdown;
+use service::metrics::Metrics;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep};
+
+use super::line::Line;
+use super::waiter::{Acquisition, Waiter};
+use crate::answers::OpError;
+use crate::ops::Ops;
+use crate::watch::Listener;
+
+/// Acquisitions that wait at a time. Each occupies a connection, and half of those stay free for releases and other requests.
+pub(crate) const MAX_LOCK_WAITERS: usize = 4_096;
+/// The subscription is kept for at least this long after the last waiter has left.
+const LINGER: Duration = Duration::from_secs(10);
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Waiters {
+    pub(super) ops: Arc<Ops>,
+    pub(super) stop: Shutdown,
+    max: usize,
+    lines: Mutex<Lines>,
+    waiting: Gauge,
+    rejected: Counter,
+}
+
+#[derive(Debug)]
+struct Lines {
+    /// Each line with the number of its waiters.
+    by_lock: HashMap<Key, (Arc<Line>, usize)>,
+    waiters: usize,
+    last_left: Instant,
+    /// The subscription's task runs.
+    is_subscribed: bool,
+    /// From when on it reports changes.
+    subscribed_at: HlcTime,
+}
+
+/// A waiter's place in its line, until it is dropped.
+pub(super) struct Place {
+    pub(super) waiters: Arc<Waiters>,
+    pub(super) line: Arc<Line>,
+    /// True once the subscription has shown that the request changed the lock.
+    pub(super) took_effect: watch::Receiver<bool>,
+    key: Key,
+    request: RequestId,
+}
+
+impl Waiters {
+    /// At most `max` acquisitions wait at a time. `stop` ends all waits.
+    pub(crate) fn new(ops: Arc<Ops>, max: usize, metrics: &Metrics, stop: Shutdown) -> Arc<Self> {
+        let lines = Lines {
+            by_lock: HashMap::new(),
+            waiters: 0,
+            last_left: Instant::now(),
+            is_subscribed: false,
+            subscribed_at: HlcTime::ZERO,
+        };
+        Arc::new(Self {
+            ops,
+            stop,
+            max,
+            lines: Mutex::new(lines),
+            waiting: metrics.register("lock_waiters", "Acquisitions that wait for a lock", Gauge::default()),
+            rejected: metrics.register(
+                "lock_waiters_rejected",
+                "Acquisitions that got 503 because too many were waiting",
+                Counter::default(),
+            ),
+        })
+    }
+
+    /// Takes the lock as soon as it is free, or returns the rejection when the time is up. Dropping the future ends the wait.
+    pub(crate) async fn acquire(self: &Arc<Self>, acquisition: Acquisition) -> Result<LockAnswer, OpError> {
+        let (client, response) = oneshot::channel();
+        // In a task, so that a client that hangs up cancels no attempt.
+        match self.enter(&acquisition) {
+            Some(place) => tokio::spawn(Waiter::new(place, acquisition).serve(client)),
+            None => {
+                let waiters = Arc::clone(self);
+                tokio::spawn(async move { drop(client.send(waiters.without_waiting(acquisition).await)) })
+            }
+        };
+        let ended = || OpError::Unknown("the wait has ended without a result".to_owned());
+        response.await.map_err(|_| ended())?
+    }
+
+    /// A lock that is free needs no place.
+    async fn without_waiting(&self, acquisition: Acquisition) -> Result<LockAnswer, OpError> {
+        let _slot = self.ops.engine.admit(1).await?;
+        let answer = self.ops.engine.run(acquisition.command).await?.for_lock()?;
+        if answer.ok {
+            return Ok(answer);
+        }
+        self.rejected.inc();
+        Err(OpError::Refused(format!(
+            "wait_sec: the lock is held, and {} acquisitions are waiting already, which is the limit",
+            self.max
+        )))
+    }
+
+    fn enter(self: &Arc<Self>, acquisition: &Acquisition) -> Option<Place> {
+        let (key, request) = (acquisition.command.key.clone(), acquisition.retry.request());
+        let mut lines = self.lines();
+        if lines.waiters >= self.max {
+            return None;
+        }
+        lines.waiters += 1;
+        self.waiting.inc();
+        let (line, waiters) = lines
+            .by_lock
+            .entry(key.clone())
+            .or_insert_with(|| (Arc::new(Line::new()), 0));
+        *waiters += 1;
+        let (line, is_behind_another) = (Arc::clone(line), *waiters > 1);
+        drop(lines);
+        // It may never be rejected itself: if the one before it gets the lock, it just waits for the release.
+        if is_behind_another {
+            self.subscribe();
+        }
+        let took_effect = line.history().track(request);
+        Some(Place {
+            waiters: Arc::clone(self),
+            line,
+            took_effect,
+            key,
+            request,
+        })
+    }
+
+    /// Starts the subscription unless it runs. An acquisition that is alone and finds its lock free never needs it.
+    pub(super) fn subscribe(self: &Arc<Self>) {
+        if std::mem::replace(&mut self.lines().is_subscribed, true) {
+            return;
+        }
+        let waiters = Arc::clone(self);
+        tokio::spawn(async move {
+            let listener: Arc<dyn Listener> = waiters.clone();
+            tokio::select! {
+                () = waiters.ops.engine.listen_to_locks(listener) => {}
+                () = waiters.unsubscribe_when_idle() => {}
+                () = waiters.stop.stopped() => {}
+            }
+        });
+    }
+
+    async fn unsubscribe_when_idle(&self) {
+        loop {
+            sleep(LINGER).await;
+            let mut lines = self.lines();
+            if lines.waiters == 0 && lines.last_left.elapsed() >= LINGER {
+                lines.is_subscribed = false;
+                return;
+            }
+        }
+    }
+
+    pub(super) fn subscribed_at(&self) -> HlcTime {
+        self.lines().subscribed_at
+    }
+
+    fn lines(&self) -> MutexGuard<'_, Lines> {
+        // Nothing panics while it is held.
+        self.lines.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Listener for Waiters {
+    fn started(&self) {
+        self.lines().subscribed_at = self.ops.engine.clocks().tick();
+        // A lock may have been released between its rejection and now.
+        self.missed();
+    }
+
+    fn changed(&self, key: &Key, state: &State) {
+        let line = self.lines().by_lock.get(key).map(|(line, _)| Arc::clone(line));
+        if let Some(line) = line {
+            line.changed(state, self.ops.engine.clocks().now_unix_ms());
+        }
+    }
+
+    fn missed(&self) {
+        for (line, _) in self.lines().by_lock.values() {
+            line.check_now();
+        }
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.line.history().forget(self.request);
+        let mut lines = self.waiters.lines();
+        (lines.waiters, lines.last_left) = (lines.waiters - 1, Instant::now());
+        self.waiters.waiting.dec();
+        if let Some((_, waiters)) = lines.by_lock.get_mut(&self.key) {
+            *waiters -= 1;
+            if *waiters == 0 {
+                lines.by_lock.remove(&self.key);
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! A node's expired keys, requested by long polling. A poll that waits is no sign that the node is away, so nothing here suspects it.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use register::Key;
+use register::expiry::{ExpiredReply, ExpiredRequest};
+use register::scan::Partitions;
+
+use super::Transport;
+use super::connection::{Connection, PostError, encode, unreadable};
+use super::node::Timeouts;
+
+/// How long a node waits for an expiry before it responds with none.
+const POLL_WAIT_MS: u32 = 5_000;
+/// The wait, and two seconds for the response.
+const POLL_TIMEOUT: Duration = Duration::from_millis(POLL_WAIT_MS as u64 + 2_000);
+
+/// A connection for the expired keys of one node, one request at a time.
+#[derive(Debug, Default)]
+pub(crate) struct ExpiredClient {
+    slot: Option<Connection>,
+}
+
+impl ExpiredClient {
+    /// Waits for at most `limit` expired keys. The node reports those of the partitions `own` first.
+    ///
+    /// # Errors
+    /// Why there was no usable response, for the log.
+    pub(crate) async fn poll(
+        &mut self,
+        transport: &Transport,
+        node: usize,
+        own: Partitions,
+        limit: usize,
+    ) -> Result<Vec<Key>, String> {
+        let request = ExpiredRequest {
+            clock: transport.clocks.tick(),
+            sender: transport.clocks.incarnation(),
+            epoch: transport.ring.epoch(),
+            now_ms: transport.clocks.now_unix_ms(),
+            own,
+            limit: u32::try_from(limit).unwrap_or(u32::MAX),
+            wait_ms: POLL_WAIT_MS,
+        };
+        let node = &transport.nodes[node];
+        // Taken, so that a connection whose request failed or was cancelled is not used again.
+        let mut slot = self.slot.take();
+        let exchange = async {
+            let (body, timeouts) = (encode(&request)?, Timeouts::long(POLL_TIMEOUT));
+            let body = node
+                .post(&mut slot, request.epoch, "/internal/expired", body, timeouts)
+                .await?;
+            let reply: ExpiredReply = postcard::from_bytes(&body).map_err(unreadable)?;
+            node.observe(reply.clock)?;
+            Ok::<_, PostError>(reply.keys)
+        };
+        let keys = exchange.await;
+        node.reports_expiry.store(keys.is_ok(), Ordering::Relaxed);
+        self.slot = slot.filter(|_| keys.is_ok());
+        keys.map_err(|error| error.reason)
+    }
+}
+
+impl Transport {
+    /// False if the node's last poll for expired keys failed, as all do with a node of an older release.
+    pub(crate) fn reports_expiry(&self, node: usize) -> bool {
+        self.nodes[node].reports_expiry.load(Ordering::Relaxed)
+    }
+}

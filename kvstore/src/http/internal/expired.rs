@@ -1,0 +1,31 @@
+//! `POST /internal/expired`
+
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::response::Response;
+use register::expiry::{ExpiredReply, ExpiredRequest};
+use service::http::ApiError;
+
+use super::wire::{encode, read};
+use super::{Body, MAX_CHANGES_WAIT, SharedNode, page_limit, refused, take};
+use crate::storage::ExpiredQuery;
+
+pub(in crate::http) async fn expired(State(node): SharedNode, body: Body) -> Result<Response, ApiError> {
+    let request: ExpiredRequest = read(body)?;
+    take(&node, request.sender, request.epoch, request.clock, request.clock).await?;
+    // The request may have waited for a paused node. With its old time it would hold up the callers behind it.
+    let clock = node.store().clock();
+    let earliest_ms = clock.now_unix_ms().saturating_sub(clock.max_skew_ms());
+    let query = ExpiredQuery {
+        now_ms: request.now_ms.max(earliest_ms),
+        own: request.own,
+        limit: page_limit(request.limit),
+    };
+    let wait = Duration::from_millis(request.wait_ms.into()).min(MAX_CHANGES_WAIT);
+    let keys = node.store().expired(request.epoch, query, wait).await;
+    encode(&ExpiredReply {
+        keys: keys.map_err(|error| refused(&node, &error))?,
+        clock: clock.read(),
+    })
+}

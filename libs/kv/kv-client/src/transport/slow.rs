@@ -1,0 +1,73 @@
+//! Requests that the server takes seconds to answer, because it waits or works through many keys.
+
+use std::time::Duration;
+
+use http_client::Method;
+use kv_api::RequestName;
+
+use super::{Answer, Attempt, BoxFuture, Effect, Failure, Transport, called, named};
+use crate::KvError;
+
+impl Transport {
+    /// Sends a request without a name, which may take `extra_time` longer than others. It is retried only if it changed nothing.
+    pub(crate) fn slow<'a>(
+        &'a self,
+        effect: Effect,
+        method: &'a Method,
+        path: &'a str,
+        extra_time: Duration,
+    ) -> BoxFuture<'a, Result<Answer, Failure>> {
+        Box::pin(async move {
+            self.check_restore().await?;
+            let (mut span, what) = (called(method, path), named(method, path));
+            let mut attempt = Attempt {
+                extra_time,
+                ..Attempt::first(None, span.context().clone())
+            };
+            loop {
+                match self.once(effect, &attempt, method, path, None, &what).await {
+                    Err(failure) if failure.error.is_retryable() && attempt.number <= self.options.read_retries => {}
+                    result => return result.inspect_err(|failure| span.failed(&failure.error)),
+                }
+                tokio::time::sleep(self.options.retry_backoff.mul_f64(rand::random_range(0.5..1.5))).await;
+                attempt.number += 1;
+            }
+        })
+    }
+
+    /// Sends the acquire in `path`, and lets the server wait for up to `wait`.
+    ///
+    /// Retries of a named acquire do not wait. They find out whether the first attempt was granted, so that a lost response does not leave
+    /// the lock without a holder for its whole time to live.
+    pub(crate) fn acquire<'a>(
+        &'a self,
+        name: Option<RequestName>,
+        path: &'a str,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Answer, KvError>> {
+        Box::pin(async move {
+            self.check_restore().await?;
+            let (effect, method) = (Effect::Write, &Method::POST);
+            let (mut span, what) = (called(method, path), named(method, path));
+            let mut attempt = Attempt::first(name, span.context().clone());
+            let attempts = async {
+                let mut unknown = None;
+                if !wait.is_zero() {
+                    attempt.extra_time = wait;
+                    let waiting = format!("{path}&wait_sec={}", wait.as_secs_f64());
+                    match self.once(effect, &attempt, method, &waiting, None, &what).await {
+                        Err(Failure { error, .. }) if error.is_outage() && name.is_some() => {
+                            unknown = Some(error).filter(KvError::is_outcome_unknown);
+                        }
+                        result => return result.map_err(|failure| failure.error),
+                    }
+                    attempt.extra_time = Duration::ZERO;
+                    attempt.number += 1;
+                }
+                let answer = self.with_retries(effect, attempt, method, path, None, &what).await;
+                answer.map_err(|error| unknown.unwrap_or(error))
+            };
+            attempts.await.inspect_err(|error| span.failed(error))
+        })
+    }
+}

@@ -1,0 +1,39 @@
+//! How coordinators learn of expired values: `POST /internal/expired`.
+//!
+//! A node names the keys whose values have expired in its own copy. That decides nothing: the coordinator reads each key, which commits
+//! the tombstone if the value has indeed expired. A node of a release without this call responds with 404.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ballot::HlcTime;
+use crate::membership::Epoch;
+use crate::scan::Partitions;
+use crate::state::Key;
+
+/// Asks for keys to expire. The node responds as soon as it has some, or after `wait_ms`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ExpiredRequest {
+    /// The sender's clock.
+    pub clock: HlcTime,
+    /// Incarnation of the coordinator that asks; tells senders apart and nothing else.
+    pub sender: u64,
+    /// The sender's ring.
+    pub epoch: Epoch,
+    /// The sender's wall clock in Unix milliseconds. Expiry is judged by it, as the sender's reads will be.
+    pub now_ms: u64,
+    /// The partitions that this node reports at once. For the others it first gives another node time to report them.
+    pub own: Partitions,
+    /// At most this many keys. The node has a limit of its own.
+    pub limit: u32,
+    /// How long to wait for an expiry, in milliseconds. The node has a limit of its own.
+    pub wait_ms: u32,
+}
+
+/// The response to an [`ExpiredRequest`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ExpiredReply {
+    /// The node's clock.
+    pub clock: HlcTime,
+    /// No other coordinator gets these keys for a moment. Those that keep their expired value are reported again.
+    pub keys: Vec<Key>,
+}
