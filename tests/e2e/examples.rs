@@ -65,7 +65,6 @@ async fn has(program: &str) -> bool {
 #[test]
 fn pages_show_the_examples_as_they_are() {
     for (page, language, example) in [
-        ("kv-alone.md", "python", "examples/kv.py"),
         ("kv-alone.md", "go", "examples/kv.go"),
         ("your-own-drones.md", "python", "examples/drone.py"),
         ("drones-in-the-kv.md", "python", "examples/drone_kv.py"),
@@ -81,21 +80,21 @@ fn pages_show_the_examples_as_they_are() {
     }
 }
 
+/// The Python example needs the package, whose own tests run it.
 #[tokio::test]
-async fn the_kv_is_used_from_python_and_go() {
+async fn the_kv_is_used_from_go() {
+    if !has("go").await {
+        return;
+    }
     let _turn = turn().await;
     let kv = KvCluster::start().await;
-    let printed = blocks("kv-alone.md", "text");
-    let expected = printed.first().expect("the page tells what the examples print");
-    for (interpreter, name) in [(&["python3"][..], "kv.py"), (&["go", "run"], "kv.go")] {
-        if name == "kv.go" && !has("go").await {
-            continue;
-        }
-        let run = example(interpreter, name, &[], &kv).stderr(Stdio::inherit()).output();
-        let output = timeout(EXAMPLE_WITHIN, run).await.expect("it ends").expect("it starts");
-        assert!(output.status.success(), "{name}: {}", output.status);
-        assert_eq!(&String::from_utf8_lossy(&output.stdout), expected, "{name}");
-    }
+    let expected = "get: ciao\ncas: counted to 40\nlock: written by the second holder\nwatch: change greeting salve\n\
+        batch: 200 200 404\nscan: city:milano city:roma\n";
+    let mut command = example(&["go", "run"], "kv.go", &[], &kv);
+    let run = command.stderr(Stdio::inherit()).output();
+    let output = timeout(EXAMPLE_WITHIN, run).await.expect("it ends").expect("it starts");
+    assert!(output.status.success(), "{}", output.status);
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
 }
 
 /// The whole system except drone-sim and lb, in a city of its own, with the example's drone. That is given the KV's address, so it

@@ -1,0 +1,1132 @@
+# Generated from docs/openapi.json by clients/python/generate-models. Do not edit.
+# ruff: noqa: E501
+
+from __future__ import annotations
+
+from typing import Any, Literal, NotRequired, TypeAlias, TypedDict
+
+
+class Acknowledgement(TypedDict):
+    """An operator's confirmation that a lost parcel is being dealt with."""
+
+    at: float
+    """When, Unix seconds."""
+    by: str
+    """The name of the operator's key; `default` without `SECURE=1`."""
+
+
+AlertKind: TypeAlias = Literal[
+    "kv_unavailable",
+    "no_dispatcher",
+    "fleet_silent",
+    "drone_in_no_fly_zone",
+    "parcel_lost",
+    "drone_lost",
+    "drone_stranded",
+    "fleet_stopped",
+    "city_unusable",
+    "promise_broken",
+]
+"""
+What an alert is about, the gravest first. Later releases may add kinds.
+
+- `kv_unavailable`: The KV does not respond or has no quorum, so orders are rejected.
+- `no_dispatcher`: No dispatcher runs, so orders wait.
+- `fleet_silent`: No drone reports, although some should.
+- `drone_in_no_fly_zone`: A drone's position lies in a no-fly zone that applies now.
+- `parcel_lost`: A drone was lost with a parcel on board. It lasts until somebody acknowledges it.
+- `drone_lost`: A drone has the status `lost`.
+- `drone_stranded`: A drone's battery reaches no charger.
+- `fleet_stopped`: An operator has taken the whole fleet out of service.
+- `city_unusable`: The stored city cannot be used, so the last good one applies.
+- `promise_broken`: A service level objective for orders is not met.
+"""
+
+
+class ApiKey(TypedDict):
+    """An API key. Times are Unix seconds."""
+
+    created_at: int
+    expires_at: int | None
+    id: str
+    """The id of its key, or `jwt:SUBJECT`."""
+    key: NotRequired[str]
+    """The secret. It is shown only when it is generated."""
+    name: str
+    """Its display name."""
+    previous_expires_at: int | None
+    """When the secret from before the last rotation expires."""
+    roles: list[str]
+    """What it may do."""
+    tenant: str
+    """The tenant whose data it creates and may see."""
+
+
+class ApiKeys(TypedDict):
+    count: int
+    items: list[ApiKey]
+
+
+AuditEntry = TypedDict(
+    "AuditEntry",
+    {
+        "at": int,
+        "event": str,
+        "from": str | None,
+        "id": str,
+        "key_id": str,
+        "request_id": str | None,
+        "service": str,
+        "status": int,
+        "tenant": str,
+        "what": str,
+        "who": str,
+    },
+)
+
+
+class AuditLog(TypedDict):
+    count: int
+    items: list[AuditEntry]
+    next: str | None
+    """Pass it as `after` for the next page. Null on the last page."""
+
+
+class Bound(TypedDict):
+    """The mean delivery time and its lower bound."""
+
+    count: int
+    """The number of deliveries: at most the newest 5000 of the window."""
+    gap: float | None
+    """`mean_sec / lower_bound_sec - 1`. Null without a bound. Also null when the mean is below the bound: then drones fly faster than `SPEED_BASE_KMH` and `TIME_SCALE` say."""
+    lower_bound_sec: float | None
+    """The mean that no dispatcher could beat for these orders, seconds; null if `count` is 0."""
+    mean_sec: float | None
+    """The mean time from order to delivery, seconds; null if `count` is 0."""
+
+
+class Bounds(TypedDict):
+    """A rectangle of latitudes and longitudes, edges included. One that reaches across longitude 180° has an edge beyond ±180°."""
+
+    lat_max: float
+    """Northern edge, degrees."""
+    lat_min: float
+    """Southern edge, degrees."""
+    lon_max: float
+    """Eastern edge, degrees."""
+    lon_min: float
+    """Western edge, degrees."""
+
+
+class Task(TypedDict):
+    """Its last `join` or `leave`. Only `kvstore_d` has these actions. It is listed from `join` until `leave` is done."""
+
+    action: str
+    """Its name."""
+    error: str | None
+    """Why it failed."""
+    practice_keys: int
+    """Keys that it has written so that there is something to copy."""
+    state: Literal["running", "done", "failed"]
+    """
+    How far it is. A `join` is done when the change of the ring has begun.
+
+    - `running`: It is under way.
+    - `done`: It has succeeded.
+    - `failed`: It has ended with an error.
+    """
+
+
+class ChaosService(TypedDict):
+    """A service into which failures can be injected."""
+
+    actions: list[str]
+    """The actions that it supports."""
+    address: str | None
+    """The address that it listens on."""
+    kind: str
+    """The kind of service, such as `kvstore` or `gateway`."""
+    mode: str
+    """Its current mode."""
+    name: str
+    """Its name in `/chaos/{service}/{action}`."""
+    task: NotRequired[Task | None]
+    """Its last `join` or `leave`. Only `kvstore_d` has these actions. It is listed from `join` until `leave` is done."""
+    wanted: str
+    """The requested mode, which it may not have reached yet."""
+
+
+CityDocuments: TypeAlias = dict[str, Any] | list[dict[str, Any]]
+"""GeoJSON, geozones in ED-269 or ED-318, or a city as `GET /zones` returns it. Several documents form an array."""
+
+
+CityNoteKind: TypeAlias = Literal[
+    "area_chosen",
+    "zone_assumed",
+    "kept",
+    "removed",
+    "no_chargers",
+    "charger_outside",
+    "charger_closed",
+    "no_zone_near",
+    "outside_area",
+    "near_area",
+    "expired",
+    "outdated",
+    "no_restriction",
+    "excepted",
+    "except_unused",
+    "heights_ignored",
+    "conditions_ignored",
+    "times_widened",
+    "radius_in_metres",
+    "name_shortened",
+    "unknown_kind",
+    "feature_ignored",
+    "misspelt",
+    "property_ignored",
+]
+"""What a note is about. Later versions may add kinds."""
+
+
+class CityStatus(TypedDict):
+    """The city in use, in short."""
+
+    chargers: int
+    """The number of places where drones charge."""
+    is_default: bool
+    """Whether it is the grid that the gateway's settings describe."""
+    name: NotRequired[str]
+    """Its name; absent if it has none."""
+    no_fly_zones: int
+    """The number of no-fly zones, in force or not."""
+    problem: NotRequired[str]
+    """Why `zones_config` in the KV cannot be used; absent if it can."""
+    version: str
+    """A short text that changes with the city. It is also `city` in the stream's `cluster` event."""
+
+
+class Kv(TypedDict):
+    """kvfront's response to `GET /cluster`."""
+
+    error: str | None
+    """Why `says` is null. Also null if the source is not configured."""
+    says: dict[str, Any] | None
+
+
+ConfirmationOutcome: TypeAlias = Literal["accepted", "rejected"]
+"""
+What became of a confirmation.
+
+- `accepted`: It counts, or did so before.
+- `rejected`: It does not count, and `warnings` says why. Position and battery are stored.
+"""
+
+
+class Counts(TypedDict):
+    """Number of deliveries by status."""
+
+    assigned: int
+    cancelled: int
+    complete: bool
+    """False while the gateway is still counting: after its start, or after it has missed changes."""
+    delivered: int
+    failed: int
+    in_flight: int
+    pending: int
+    total: int
+
+
+DeliveryEvent: TypeAlias = Literal[
+    "delivery_assigned",
+    "delivery_in_flight",
+    "delivery_picked_up",
+    "delivery_completed",
+    "delivery_cancelled",
+    "delivery_failed",
+    "delivery_pending",
+]
+"""
+What happened to a delivery.
+
+- `delivery_assigned`: A drone took it.
+- `delivery_in_flight`: Its drone has started to move.
+- `delivery_picked_up`: The parcel is on board.
+- `delivery_completed`: It arrived.
+- `delivery_cancelled`: It was cancelled before pick-up.
+- `delivery_failed`: It ended without arriving; the record says why.
+- `delivery_pending`: Its drone was lost or freed before pick-up; it waits again.
+"""
+
+
+DeliveryStatus: TypeAlias = Literal["pending", "assigned", "in_flight", "delivered", "cancelled", "failed"]
+"""
+The state of a delivery.
+
+- `pending`: Waits for a drone.
+- `assigned`: A drone has it and has not moved yet.
+- `in_flight`: The drone is on its way, to the origin or to the destination.
+- `delivered`: Arrived.
+- `cancelled`: Cancelled before pick-up.
+- `failed`: Ended without arriving; `reason` says why.
+"""
+
+
+class Dispatcher(TypedDict):
+    """One dispatcher."""
+
+    address: str
+    """The address that it listens on."""
+    host: str
+    """The name of its machine or container."""
+    seen_at: float
+    """When it was last seen, Unix seconds."""
+    started_at: float
+    """When it started, Unix seconds."""
+    state: Literal["running", "silent", "stopped"]
+    """
+    Whether a dispatcher runs.
+
+    - `running`: It was seen within three seconds.
+    - `silent`: It has crashed, hangs, or cannot reach the KV.
+    - `stopped`: It has shut down in order.
+    """
+
+
+class Dispatchers(TypedDict):
+    """The dispatchers that were seen in the last ten minutes."""
+
+    dispatching: bool
+    """Whether any dispatcher runs. Unlike `running`, this depends neither on clocks nor on the dispatcher's version."""
+    items: list[Dispatcher]
+    """The running ones first."""
+    now: float
+    """The gateway's time, Unix seconds."""
+    running: int
+    """How many of `items` run."""
+
+
+DroneStatus: TypeAlias = Literal["inactive", "idle", "busy", "charging", "retiring", "lost"]
+"""
+What a drone is doing.
+
+- `inactive`: Parked; not part of the active fleet.
+- `idle`: Ready for an order.
+- `busy`: Flying a delivery.
+- `charging`: On its way to a charge point or charging there.
+- `retiring`: As charging, but will be inactive afterwards.
+- `lost`: Silent for too long: it gets no order until it reports again.
+"""
+
+
+DroneType: TypeAlias = Literal["light", "medium", "heavy"]
+"""
+A weight class.
+
+- `light`: Parcels up to 3 kg.
+- `medium`: Parcels above 3 and up to 7 kg.
+- `heavy`: Parcels above 7 kg.
+"""
+
+
+Ending: TypeAlias = Literal["failed", "delivered"]
+"""
+How an operator ends a delivery.
+
+- `failed`: The parcel does not arrive.
+- `delivered`: The parcel was handed over by hand.
+"""
+
+
+class Error(TypedDict):
+    """Why a request failed."""
+
+    detail: str
+    """What is wrong: the field, its value, and what was expected."""
+    field: NotRequired[str]
+    """The path of the invalid field."""
+    id: NotRequired[str]
+    """With `outcome`: the order that may have been stored or cancelled."""
+    outcome: NotRequired[Literal["unknown"]]
+    """The request may have taken effect."""
+    status: NotRequired[DeliveryStatus]
+    """The status that prevents cancelling or ending the order."""
+
+
+GoalAction: TypeAlias = Literal["stay", "pick_up", "deliver", "charge", "hold"]
+"""
+What a drone is to do.
+
+- `stay`: It has no task.
+- `pick_up`: Fly to the origin, and load the parcel.
+- `deliver`: Fly to the destination, and unload the parcel.
+- `charge`: Fly to the charger.
+- `hold`: It has a task, but must not fly there now.
+"""
+
+
+class Health(TypedDict):
+    """The process is alive."""
+
+    status: Literal["ok"]
+
+
+HoldReason: TypeAlias = Literal["no_fly_zone", "no_route"]
+"""
+Why a drone must not fly to its goal.
+
+- `no_fly_zone`: The goal lies in a no-fly zone that is in force.
+- `no_route`: No-fly zones enclose the drone or its goal.
+"""
+
+
+class Identity(TypedDict):
+    """The sender of a request."""
+
+    id: str
+    """The id of its key, or `jwt:SUBJECT`."""
+    name: str
+    """Its display name."""
+    roles: list[str]
+    """What it may do."""
+    tenant: str
+    """The tenant whose data it creates and may see."""
+
+
+class LbCounters(TypedDict):
+    """Counters since the load balancer's start. Clients compute rates from differences."""
+
+    backends: dict[str, dict[str, float]]
+    """Counters such as `picks_total`, by the gateway's address and the counter's name."""
+    ejections: float
+    in_flight: float
+    requests: dict[str, float]
+    """Requests by status class, such as `2xx`."""
+    retries: float
+    upstream_count: float
+    """The number of responses from gateways."""
+    upstream_seconds: float
+    """The total time until their headers arrived."""
+
+
+Leg: TypeAlias = Literal["to_origin", "to_destination"]
+"""
+Which way the drone is flying.
+
+- `to_origin`: Empty, to pick the parcel up.
+- `to_destination`: With the parcel.
+"""
+
+
+Role: TypeAlias = str
+
+
+class NewApiKey(TypedDict):
+    """Unknown fields are rejected: a typo must not create a key that never expires or belongs to another tenant."""
+
+    expires_in_sec: NotRequired[int | None]
+    """Without it, the key never expires."""
+    name: str
+    roles: list[Role]
+    tenant: NotRequired[str | None]
+
+
+class Objective(TypedDict):
+    """One objective."""
+
+    max_ms: NotRequired[float | None]
+    """The longest time of a good event, in milliseconds. Without it, every answer below 500 is good."""
+    method: NotRequired[str | None]
+    """Only requests of this method, in any letter case."""
+    name: str
+    """Its name."""
+    of: Literal["requests", "orders"]
+    """
+    What is counted.
+
+    - `requests`: Lines of lb's access log.
+    - `orders`: Orders, as the gateway lists them.
+    """
+    path: NotRequired[str | None]
+    """Only requests with this path. `/deliveries*` means all paths that begin with `/deliveries`."""
+    target_percent: float
+    """The percentage that must be good."""
+    until: NotRequired[Literal["assigned", "picked_up", "delivered"] | None]
+    """The state that an order must reach."""
+
+
+class OutOfService(TypedDict):
+    """Since when and why a drone or the fleet gets no orders."""
+
+    fleet: NotRequired[bool]
+    """Whether this is the stop of the whole fleet. A drone that was taken out by itself does not have it."""
+    reason: NotRequired[str]
+    """The operator's words."""
+    since: float
+    """Unix seconds."""
+
+
+class OutOfServiceRequest(TypedDict):
+    """Takes a drone or the fleet out of service."""
+
+    reason: NotRequired[str | None]
+    """Why, for other operators. Without it, an earlier reason is kept."""
+
+
+ParcelChoice: TypeAlias = Literal["deliver", "return"]
+"""
+What a recalled drone does with its parcel.
+
+- `deliver`: It delivers the parcel first.
+- `return`: It brings the parcel to the charger. The order fails, and the drone is out of service until an operator puts it back.
+"""
+
+
+ParcelState: TypeAlias = Literal["loaded", "unloaded"]
+"""
+A step that a drone confirms. Later steps are greater.
+
+- `loaded`: It is on board.
+- `unloaded`: It was handed over at the destination.
+"""
+
+
+class PlaybackFrame(TypedDict):
+    """The fleet and the counts of deliveries at one moment."""
+
+    at: float
+    """When it was recorded, Unix seconds."""
+    deliveries: Counts
+    drones: list[dict[str, Any]]
+    """Each drone with `id`, `type`, `status`, `battery`, `pos`, `zone`, `current_delivery`, `at_charge`, `charge_at`, `charge_queue`, `out_of_service`, `recall`, if its record has them."""
+    every_sec: float
+    """The time until the next frame is due."""
+
+
+class Point(TypedDict):
+    """A place, in degrees (WGS 84)."""
+
+    lat: float
+    """Latitude in degrees, north positive."""
+    lon: float
+    """Longitude in degrees, east positive."""
+
+
+Priority: TypeAlias = Literal["low", "normal", "high", "critical"]
+"""
+How urgent an order is.
+
+- `low`: After all others.
+- `normal`: The default.
+- `high`: Before normal ones.
+- `critical`: Before all others.
+"""
+
+
+class Queue(TypedDict):
+    """A queue of RabbitMQ."""
+
+    consumers: int
+    name: str
+    published: int
+    """Messages published since the broker's start."""
+    ready: int
+    """Messages that wait for a consumer."""
+    redelivered: int
+    unacked: int
+    """Messages delivered to a consumer and not yet acknowledged."""
+
+
+class Checks(TypedDict):
+    """The state of one check in `/ready`."""
+
+    error: str | None
+    """The last error, until the next success."""
+    last_success_sec_ago: float | None
+    """Seconds since the last success; null before the first."""
+    ok: bool
+    """Whether it succeeded recently enough."""
+
+
+class Readiness(TypedDict):
+    """The body of `/ready`."""
+
+    checks: NotRequired[dict[str, Checks]]
+    """The checks by name. With `SECURE=1`, only the roles `metrics` and `admin` get them."""
+    status: Literal["ready", "not ready", "stopping"]
+    """`ready`, `not ready` or `stopping`."""
+
+
+class Recall(TypedDict):
+    """An operator's call back to a charger. It is removed when the drone arrives."""
+
+    charger: NotRequired[Point]
+    """The charger that the operator chose; absent for the nearest one."""
+    since: float
+    """Unix seconds."""
+
+
+class ReceivedEvent(TypedDict):
+    """A change of a delivery, as the dispatcher announced it."""
+
+    at: float
+    """When the gateway received it, Unix seconds."""
+    delivery_id: str
+    """Which delivery."""
+    drone_id: str | None
+    """The drone it has, or had until this event."""
+    type: DeliveryEvent
+    """What happened."""
+
+
+class Report(TypedDict):
+    """What a drone reports."""
+
+    battery: float
+    """Its battery in percent."""
+    confirms: NotRequired[bool | None]
+    """Whether it confirms loading and unloading. Absent keeps the stored value, and any confirmation sets it."""
+    loaded: NotRequired[str | None]
+    """Confirms that the parcel of this delivery is on board."""
+    pos: Point
+    """Where it is. 0,0 is rejected, because it means that there is no GPS fix."""
+    type: NotRequired[DroneType | None]
+    """Its weight class. Absent keeps the stored one, and a new drone is `light`."""
+    unloaded: NotRequired[str | None]
+    """Confirms that the parcel of this delivery was handed over. A report has at most one confirmation."""
+
+
+class Route(TypedDict):
+    """A parcel's route around the no-fly zones."""
+
+    km: float
+    """Its length in kilometres."""
+    points: list[Point]
+    """The origin, the turning points, and the destination."""
+
+
+class Slo(TypedDict):
+    """The objectives, and the limits for warnings."""
+
+    burn_limit: float
+    """An objective is at risk while its burn rate is at least this high in both windows."""
+    long_sec: int
+    """The long window of the burn rate, seconds."""
+    min_events: int
+    """The least number of events for a verdict."""
+    objectives: list[Objective]
+    """The objectives."""
+    risk_budget_percent: float
+    """It is also at risk if less than this share of its budget is left."""
+    short_sec: int
+    """The short window in seconds. It shows whether the budget is still being used up."""
+
+
+class Times(TypedDict):
+    """Percentiles of the seconds since the order; null if `count` is 0."""
+
+    count: int
+    max_sec: float | None
+    p50_sec: float | None
+    p95_sec: float | None
+    p99_sec: float | None
+
+
+Weekday: TypeAlias = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
+"""A day of the week."""
+
+
+class WeeklyWindow(TypedDict):
+    """The same hours on some days of each week."""
+
+    days: list[Weekday]
+    """The days on which it begins."""
+    duration_sec: int
+    """How long it lasts, in seconds. It may reach into the next day."""
+    start_sec: int
+    """When it begins, in seconds after midnight."""
+    utc_offset_sec: int
+    """The offset from UTC of `days` and `start_sec`, in seconds."""
+
+
+class Zone(TypedDict):
+    """One cell of the grid."""
+
+    bounds: Bounds
+    """The cell."""
+    charge: Point
+    """The charge point: the centre of the cell, or the nearest of the city's `chargers`."""
+    col: int
+    """Column, 0 = westernmost."""
+    name: str
+    """`zone N`, N counted row by row from the north-west."""
+    neighbors: list[str]
+    """Names of the cells above, below, left and right, as far as they exist."""
+    row: int
+    """Row, 0 = northernmost."""
+
+
+class Alert(TypedDict):
+    """Something that an operator must know of."""
+
+    acknowledged: NotRequired[Acknowledgement]
+    """Who acknowledged it, and when."""
+    delivery_id: NotRequired[str]
+    """The order whose parcel is lost."""
+    detail: NotRequired[str]
+    """The cause: a drone's invalid telemetry, the operator's reason, the city's problem, or the names of objectives."""
+    drone_id: NotRequired[str]
+    """The drone concerned."""
+    ended_at: NotRequired[float]
+    """When it ended or was acknowledged, Unix seconds."""
+    id: str
+    """For a lost parcel the order's id, for other alerts about drones a UUID, and otherwise the kind."""
+    kind: AlertKind
+    """What it is about."""
+    message: str
+    """What is wrong, as an English sentence."""
+    no_fly_zone: NotRequired[str]
+    """The name of the no-fly zone, if it has one."""
+    position: NotRequired[Point]
+    """The drone's last known position when the alert began."""
+    reference: NotRequired[str]
+    """That order's `reference`."""
+    reported_at: NotRequired[float]
+    """When the drone, or any drone of a silent fleet, had last reported, Unix seconds."""
+    since: NotRequired[float]
+    """When it began, Unix seconds; absent if that is not recorded."""
+
+
+class AlertList(TypedDict):
+    """Alerts: the gravest kind first, and the newest first within a kind."""
+
+    count: int
+    """The number of alerts, including those that `items` leaves out."""
+    counts: dict[str, int]
+    """That number by kind; kinds without an alert are absent."""
+    items: list[Alert]
+    """Up to `limit` alerts of each kind."""
+    truncated: NotRequired[bool]
+    """Present if there are more alerts than were read, so that the counts are too low."""
+
+
+class Chaos(TypedDict):
+    """The services into which failures can be injected."""
+
+    services: list[ChaosService]
+    """All of them."""
+
+
+class Charger(TypedDict):
+    """A place where drones charge."""
+
+    name: NotRequired[str]
+    """Its name, for people."""
+    pos: Point
+    """Where it is."""
+    slots: NotRequired[int]
+    """How many drones charge at a time; 0 means any number, and absent means `CHARGER_SLOTS`."""
+
+
+ChargerChoice: TypeAlias = str | Point
+"""A charger, by its name or its position."""
+
+
+class CityNote(TypedDict):
+    """All findings of one kind."""
+
+    count: int
+    """How many findings there are."""
+    items: list[str]
+    """The first 20 of them, usually as file, feature and name."""
+    kind: CityNoteKind
+    """What it is about, for programs."""
+    message: str
+    """The same for people."""
+
+
+class CityReport(TypedDict):
+    """A city in figures, and how its files were read."""
+
+    area_km2: float
+    """The size of the area, in square kilometres."""
+    bounds: Bounds
+    """The rectangle around the area."""
+    chargers: int
+    """How many places drones charge at."""
+    corners: int
+    """Their corners."""
+    covered_percent: float
+    """How much of the area they cover, whenever they apply; estimated from a grid of sample points."""
+    name: NotRequired[str]
+    """The name of the city; absent if it has none."""
+    no_fly_zones: int
+    """How many no-fly zones there are. Each polygon of a feature counts."""
+    notes: list[CityNote]
+    """What was left out, assumed or widened; one entry for each kind."""
+
+
+class Lb(TypedDict):
+    """The load balancer's counters."""
+
+    error: str | None
+    """Why `says` is null. Also null if the source is not configured."""
+    says: LbCounters | None
+
+
+class Rabbit(TypedDict):
+    """RabbitMQ's queues."""
+
+    error: str | None
+    """Why `says` is null. Also null if the source is not configured."""
+    says: list[Queue] | None
+
+
+class Cluster(TypedDict):
+    """The status that each service reports, or the reason why there is none."""
+
+    chaos: bool
+    """Whether `/chaos` is available."""
+    kv: Kv
+    """kvfront's response to `GET /cluster`."""
+    lb: Lb
+    """The load balancer's counters."""
+    now: float
+    """The gateway's time, Unix seconds."""
+    rabbit: Rabbit
+    """RabbitMQ's queues."""
+
+
+class Confirmation(TypedDict):
+    """A drone's confirmation. It names the delivery, so it cannot apply to the next one."""
+
+    delivery_id: str
+    """The id of the delivery."""
+    state: ParcelState
+    """The last step that was confirmed."""
+
+
+class Drone(TypedDict):
+    """A drone's record as it is stored, and its zone."""
+
+    at_charge: NotRequired[bool]
+    """Whether it stands at a charge point."""
+    battery: NotRequired[float]
+    """Battery in percent."""
+    charge_at: NotRequired[Point]
+    """The charge point a charging drone must go to, if that is not the nearest one."""
+    charge_queue: NotRequired[int]
+    """At the charge point: 0 while it has a slot (or is full and needs none), else its place in the queue, from 1."""
+    charge_since: NotRequired[float]
+    """When it came to the charge point at which it charges or waits for a slot, Unix seconds."""
+    confirmed: NotRequired[Confirmation]
+    """Its last confirmation, until its status changes."""
+    confirms: NotRequired[bool]
+    """Whether it confirms loading and unloading. Its position alone then completes neither."""
+    current_delivery: NotRequired[str | None]
+    """The delivery it flies; set exactly while busy."""
+    feas_miss: NotRequired[int]
+    """How many distinct orders it had too little battery for since it last charged or flew."""
+    feas_miss_set: NotRequired[list[str]]
+    """The ids of the most recent of those orders, newest last."""
+    freeze_until: NotRequired[float]
+    """While this (Unix seconds) is in the future the simulator leaves the drone alone."""
+    id: str
+    """`drone-1` … `drone-N`."""
+    next_report_at: NotRequired[float]
+    """The time by which the writer of `seen_at` will report again, for this or another drone, on the same clock. It lets a silent fleet be noticed sooner."""
+    out_of_service: NotRequired[OutOfService]
+    """Present while it is out of service: it gets no order, and autoscaling leaves it alone."""
+    pos: NotRequired[Point]
+    """Where it is."""
+    recall: NotRequired[Recall]
+    """Present from a recall until it arrives at the charger. It gets no order meanwhile."""
+    reported_at: NotRequired[float]
+    """When it last sent valid telemetry, in Unix seconds of the gateway's clock; absent if that is not known."""
+    seen_at: NotRequired[float]
+    """When the simulator or autopilot last wrote the record, in Unix seconds of the writer's clock. It is a heartbeat: compare it only with its earlier values."""
+    self_reporting: NotRequired[bool]
+    """Whether it is a real drone, which the simulator never flies. Its first `POST /drones/{id}/report` sets this."""
+    silent: NotRequired[bool]
+    """Present while it is lost, its report is overdue, or the whole fleet is silent. Its position may then be old."""
+    speed: NotRequired[float]
+    """With `MOTION=fraction`: the fraction of the remaining distance that it covers per tick."""
+    status: NotRequired[DroneStatus]
+    """What it is doing."""
+    stranded: NotRequired[bool]
+    """Whether its battery reaches no charger. It gets no order and is sent nowhere until it is charged or moved."""
+    telemetry_error: NotRequired[str]
+    """What is wrong with the stored record, whose invalid values are left out. Such a drone counts as silent."""
+    top_up: NotRequired[bool]
+    """Whether it charges only to use idle time. Such a drone may be given an order at any moment."""
+    type: NotRequired[DroneType]
+    """Weight class."""
+    zone: str | None
+    """The zone that it is in; null outside the served area."""
+
+
+class Drones(TypedDict):
+    """All drones, ordered by their numbers."""
+
+    count: int
+    items: list[Drone]
+
+
+class EndRequest(TypedDict):
+    """Ends a delivery after its pick-up. Unknown fields are rejected, because this cannot be undone."""
+
+    reason: str
+    """Why. It becomes the record's `operator_note`, which the customer can read."""
+    status: NotRequired[Ending]
+    """The status that it ends with."""
+
+
+class FleetService(TypedDict):
+    """Whether the whole fleet is out of service."""
+
+    out_of_service: OutOfService | None
+    """Null while it is in service."""
+
+
+class Goal(TypedDict):
+    """A drone's task, and its route."""
+
+    action: GoalAction
+    arrived: bool
+    """Whether the drone is close enough to `pos`."""
+    confirm: NotRequired[ParcelState]
+    """The confirmation that is due, once a drone that confirms has arrived."""
+    delivery_id: NotRequired[str]
+    """The delivery that it flies."""
+    pos: NotRequired[Point]
+    """Where the task is; absent with `stay`."""
+    queue: NotRequired[int]
+    """At the charger: 0 while it has a slot, else its place in the queue, from 1."""
+    reason: NotRequired[HoldReason]
+    """Why it must hold."""
+    waypoints: list[Point]
+    """The points to fly to in straight lines, around the no-fly zones in force. The last is `pos`. With `stay` and `hold` there are none, except for the exit from a zone."""
+
+
+class HistoryEntry(TypedDict):
+    """A change of a delivery's status or leg."""
+
+    at: float
+    """Since when, Unix seconds."""
+    drone_id: NotRequired[str]
+    """The drone it had, if any."""
+    leg: NotRequired[Leg]
+    """The leg since then, if it was flying."""
+    status: DeliveryStatus
+    """The status since then."""
+
+
+class Latency(TypedDict):
+    """How long deliveries took, within a sliding window."""
+
+    assign: Times
+    """From the order to its assignment to a drone."""
+    bound: Bound
+    """How much of `deliver` a better dispatcher could save at most."""
+    deliver: Times
+    """From the order to its delivery."""
+    pick_up: Times
+    """From the order to its pick-up."""
+    window_sec: float
+    """Length of the window, seconds."""
+
+
+class Order(TypedDict):
+    """A customer's request for a delivery."""
+
+    deadline: NotRequired[float | None]
+    """When it should arrive, in Unix seconds. It raises the urgency; an order that misses it does not fail."""
+    destination: Point
+    """Where it goes."""
+    not_before: NotRequired[float | None]
+    """No drone is assigned before this time, in Unix seconds. It must not be after `deadline`; a time in the past has no effect."""
+    origin: Point
+    """Where the parcel is picked up."""
+    priority: NotRequired[Priority | int | None]
+    """How urgent it is; absent means normal."""
+    reference: NotRequired[Any]
+    """Your own order number: a string or a number of at most 1024 bytes, stored as a string. Any other value is ignored with a warning."""
+    weight: float
+    """Its weight in kilograms."""
+
+
+class Outline(TypedDict):
+    """One connected part of a city's area."""
+
+    holes: NotRequired[list[list[Point]]]
+    """Places inside it that are not served."""
+    vertices: list[Point]
+    """Its corners in order, in either direction."""
+
+
+Period = TypedDict(
+    "Period",
+    {
+        "from": NotRequired[float],
+        "until": NotRequired[float],
+        "weekly": NotRequired[list[WeeklyWindow]],
+    },
+)
+
+
+class Playback(TypedDict):
+    """A part of the recording."""
+
+    frames: list[PlaybackFrame]
+    """Oldest first."""
+
+
+class RecallRequest(TypedDict):
+    """Calls a drone back to a charger. Unknown fields are rejected, because the drone would fly elsewhere than intended."""
+
+    charger: NotRequired[ChargerChoice | None]
+    """The charger; by default the nearest."""
+    parcel: NotRequired[ParcelChoice | None]
+    """What happens to a parcel on board. Required if there is one."""
+    reason: NotRequired[str | None]
+    """With `"parcel":"return"`: the order's `operator_note`."""
+
+
+class ReportResponse(TypedDict):
+    """What a drone is to do now."""
+
+    confirmation: NotRequired[ConfirmationOutcome]
+    """Present if the report had `loaded` or `unloaded`."""
+    goal: Goal
+    may_charge: bool
+    """Whether it stands at a charger and may use it."""
+    status: DroneStatus
+    """The status in its record."""
+
+
+class Stats(TypedDict):
+    """Counts, latencies and recent events."""
+
+    deliveries: Counts
+    fleet: dict[str, int]
+    """The number of drones by status."""
+    latency: Latency
+    now: float
+    """The gateway's time, Unix seconds."""
+    recent_events: list[ReceivedEvent]
+    """Newest first."""
+
+
+class Delivery(TypedDict):
+    """The record of a delivery."""
+
+    assigned_at: NotRequired[float]
+    """When a drone took it, Unix seconds. A swap to another drone keeps this time. Losing the drone before pick-up clears it."""
+    cancelled_at: NotRequired[float]
+    """When it was cancelled, Unix seconds."""
+    chain: NotRequired[str]
+    """For an order that a workflow placed: its position in the chain of triggers."""
+    deadline: NotRequired[float]
+    """When it should arrive, Unix seconds."""
+    delivered_at: NotRequired[float]
+    """When it arrived, Unix seconds."""
+    delivery_eta: NotRequired[float]
+    """The estimated time of arrival, Unix seconds; present until the delivery ends."""
+    destination: Point
+    """Where it goes."""
+    destination_zone: str | None
+    """Zone of the destination; null outside the area."""
+    drone_id: str | None
+    """The drone that has it, or had it last; null while pending."""
+    failed_at: NotRequired[float]
+    """When it failed, Unix seconds."""
+    history: NotRequired[list[HistoryEntry]]
+    """Its changes, oldest first. A full history drops its oldest entries, except the first."""
+    id: str
+    """A UUID of version 7: later orders have greater ids."""
+    leg: Leg | None
+    """Which way the drone flies; null while no drone does."""
+    not_before: NotRequired[float]
+    """No drone is assigned before this time, Unix seconds. Latencies count from it, if it is after `timestamp`."""
+    operator_note: NotRequired[str]
+    """The words of the operator who ended it after the pick-up, as failed or as delivered."""
+    origin: Point
+    """Where the parcel is picked up."""
+    origin_zone: str | None
+    """Zone of the origin; null outside the area."""
+    picked_up_at: NotRequired[float]
+    """When the parcel came on board, Unix seconds."""
+    pickup_eta: NotRequired[float]
+    """The estimated time of pick-up, Unix seconds; present until then."""
+    priority: NotRequired[Priority]
+    """How urgent it is; absent means normal."""
+    reason: NotRequired[str]
+    """Why it failed."""
+    reference: NotRequired[str]
+    """The customer's own order number."""
+    request_id: NotRequired[str]
+    """The `X-Request-Id` of the request that ordered it, as in logs."""
+    status: DeliveryStatus
+    """Its current state."""
+    swaps: NotRequired[int]
+    """How often it was reassigned to a better drone before pick-up; absent means 0."""
+    tenant: NotRequired[str]
+    """The tenant whose key placed the order; absent for the tenant `default`."""
+    timestamp: float
+    """When it was accepted, Unix seconds."""
+    traceparent: NotRequired[str]
+    """The W3C `traceparent` of the delivery's trace, which names its latest span."""
+    tracestate: NotRequired[str]
+    """The W3C `tracestate` of that trace."""
+    waits_for: NotRequired[str]
+    """Why it is waiting, as text for people."""
+    weight: float
+    """Weight in kilograms."""
+
+
+class NoFlyZone(TypedDict):
+    """A polygon that no drone flies over."""
+
+    holes: NotRequired[list[list[Point]]]
+    """Places inside it that do not belong to it."""
+    name: NotRequired[str]
+    """Its name, for people."""
+    valid: NotRequired[list[Period]]
+    """When it applies; absent means always."""
+    vertices: list[Point]
+    """Its corners in order, in either direction. The first one may be repeated at the end."""
+
+
+class Zones(TypedDict):
+    """The grid of zones over the served area."""
+
+    adjacency: dict[str, list[str]]
+    """The `neighbors` of each zone, by its name."""
+    area: NotRequired[list[Outline]]
+    """The served area; absent if that is all of `bounds`."""
+    bounds: Bounds
+    """The served area, or the rectangle around `area`."""
+    chargers: NotRequired[list[Charger]]
+    """Where drones charge; absent if they do at the `charge` of each zone."""
+    cols: int
+    """Number of columns."""
+    name: NotRequired[str]
+    """The name of the city; absent if it has none."""
+    no_fly: NotRequired[list[NoFlyZone]]
+    """Areas that drones fly around; absent when there are none."""
+    rows: int
+    """Number of rows."""
+    zones: list[Zone]
+    """All zones, row by row from the north-west."""
+
+
+class Deliveries(TypedDict):
+    """A page of deliveries, newest first."""
+
+    complete: NotRequired[bool | None]
+    """Only with `reference`. False if matching deliveries may be missing; a warning says why."""
+    count: int
+    """The number of items on this page."""
+    items: list[Delivery]
+    next: str | None
+    """Pass it as `after` to get older deliveries; null on the last page."""
