@@ -71,11 +71,13 @@ class Cluster:
         for name in "abc":
             await self.start_store(name)
         for number in range(2):
-            backends = ",".join([await self.entry(number, name) for name in "abc"])
-            log = self.folder / f"front{number}.log"
-            self.fronts.append(Program(self.programs / "kvfront", log, {**self.settings, "BACKENDS": backends}))
-            await self.fronts[number].start()
+            await self.start_front(",".join([await self.entry(number, name) for name in "abc"]))
         await self.ready()
+
+    async def start_front(self, backends: str) -> None:
+        log = self.folder / f"front{len(self.fronts)}.log"
+        self.fronts.append(Program(self.programs / "kvfront", log, {**self.settings, "BACKENDS": backends}))
+        await self.fronts[-1].start()
 
     async def start_store(self, name: str) -> None:
         settings = {"DB_FILE": str(self.folder / f"{name}.db")}
@@ -100,6 +102,10 @@ class Cluster:
         self.stores.pop(name).kill()
         for file in self.folder.glob(f"{name}.db*"):
             file.unlink()
+
+    async def dispensable_node(self) -> Program:
+        """A node whose failure causes no election."""
+        return self.stores["a"]
 
     def all_programs(self) -> list[Program]:
         return [*self.fronts, *self.stores.values()]

@@ -37,7 +37,7 @@ def value_number(key: int, text: str) -> int:
     return number
 
 
-async def batches(client: Client, operations: list[dict[str, str]]) -> None:
+async def batches(client: Client, operations: list[dict[str, Any]]) -> None:
     for first in range(0, len(operations), BATCH):
         results = (await client.expect("POST", "/kv/batch", {"ops": operations[first : first + BATCH]}))["results"]
         if failed := [result for result in results if result["status"] != 200]:
