@@ -37,6 +37,9 @@ use crate::transport::ScanPage;
 pub(crate) const PARALLEL_READS: usize = 32;
 /// Most rounds in one call. After a long run of deleted keys, the call returns fewer items than requested, and a `next`.
 pub(crate) const ROUNDS_MAX: usize = 16;
+/// Doubtful keys after which a call begins no further round. While a node is down, reading one writes it to a spare, so [`ROUNDS_MAX`]
+/// rounds of deleted keys would outlast the client's timeout.
+const READS_MAX: usize = 256;
 /// Bytes of values after which a page of items ends early, with a `next`.
 pub(crate) const ANSWER_MAX_BYTES: usize = 8 << 20;
 /// Bytes of an item besides its key and value.
@@ -45,6 +48,7 @@ const ITEM_BYTES: usize = 80;
 /// One page of items: a [`kv_api::ScanAnswer`] as JSON.
 pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
     let mut items = Items::new(limit);
+    let mut reads = 0;
     for _ in 0..ROUNDS_MAX {
         let (front, pages) = round::pages(fronts, &range, limit - items.count).await?;
         let front = &*front;
@@ -58,6 +62,7 @@ pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) ->
             })
         });
         let mut read = read_all(front, &judged).await.into_iter();
+        reads += read.len();
         for (key, verdict) in judged {
             let name = key.get(1..).unwrap_or_default();
             match verdict {
@@ -78,6 +83,9 @@ pub(crate) async fn scan(fronts: &Fronts, mut range: ScanRange, limit: usize) ->
             return Ok(items.end(None));
         };
         range.after = Some(bound.get(1..).unwrap_or_default().to_owned());
+        if reads >= READS_MAX {
+            break;
+        }
     }
     Ok(items.end(range.after.as_deref()))
 }

@@ -92,6 +92,41 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_page_ends_early_when_deleted_keys_must_be_read_one_by_one() {
+    let mut cluster = Cluster::start().await;
+    let client = cluster.client.clone();
+    let keys: Vec<String> = (0..900).map(|i| format!("s:{i:03}")).collect();
+    for op in [json!({ "op": "put", "value": 1 }), json!({ "op": "delete" })] {
+        for keys in keys.chunks(100) {
+            let with_key = |key: &String| {
+                let mut op = op.clone();
+                op["key"] = json!(key);
+                op
+            };
+            let batch = json!({ "ops": keys.iter().map(with_key).collect::<Vec<_>>() });
+            until("the batch is done", async || {
+                let (_, answer) = client.post("/kv/batch", batch.clone()).await;
+                let results = answer["results"].as_array();
+                results.is_some_and(|results| results.iter().all(|result| result["status"] == 200))
+            })
+            .await;
+        }
+    }
+    client.put("s:999", json!(999)).await;
+    cluster.whole().await;
+
+    // Two in three keys now have one copy left.
+    cluster.stop_node(0).await;
+    let (status, page) = client.get("/kv?prefix=s%3A&limit=100").await;
+    assert_eq!((status, &page["items"]), (200, &json!([])), "{page}");
+    assert!(page["next"].is_string(), "{page}");
+    assert_eq!(
+        scan_all(&client, "prefix=s%3A&limit=100").await,
+        expected([999].into_iter())
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_a_scan_shows_is_not_unread_by_a_later_get() {
     const KEYS: usize = 4;
     let mut cluster = Cluster::start().await;
