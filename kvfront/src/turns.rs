@@ -62,6 +62,12 @@ impl Turns {
         Some(self.turn(key, began))
     }
 
+    /// A turn at `key` at once for a blind write, which later ones may join. None where it has to wait.
+    pub(crate) fn begin_shared(self: &Arc<Self>, key: &Key) -> Option<Turn> {
+        let began = self.lock().begin_shared(key)?;
+        Some(self.turn(key, began))
+    }
+
     /// Waits for a turn at `key`, or for a refusal at the end of another turn. `None` when neither came in time.
     pub(crate) async fn wait(
         self: &Arc<Self>,

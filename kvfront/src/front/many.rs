@@ -79,7 +79,12 @@ impl Front {
         let turn = if command.command.is_read() {
             None
         } else {
-            match self.turns.begin(&command.key, goes_together(&command.command, retry)) {
+            let turn = if goes_together(&command.command, retry) {
+                self.turns.begin_shared(&command.key)
+            } else {
+                self.turns.begin(&command.key, false)
+            };
+            match turn {
                 Some(turn) => Some(turn),
                 None => return Started::MustWait(command),
             }

@@ -18,7 +18,8 @@
 //! meanwhile. Each is sent as it comes, at a ballot above those before it, and the nodes take one after the other. Otherwise a key that
 //! many clients write would have one write per round trip to the disk. They wait behind any other waiting change that is not refuted, so
 //! that a stream of writes keeps no other change from its turn. A blind write that comes alone has the turn alone, and is made of the
-//! remembered state.
+//! remembered state. Those of a batch [share from the start](Turns::begin_shared): a batch waits for its slowest key, and of many keys
+//! one is nearly always being written.
 //!
 //! None of this is needed for correctness: other coordinators change the same keys.
 
@@ -186,6 +187,22 @@ impl<W> Turns<W> {
             }
             Entry::Vacant(place) => Some(place.insert(Queue::default()).give(together)),
         }
+    }
+
+    /// Like [`Self::begin`] for a blind write, but later ones may join it even if it is the first.
+    pub fn begin_shared(&mut self, key: &Key) -> Option<Began> {
+        let Entry::Vacant(place) = self.queues.entry(key.clone()) else {
+            return self.begin(key, true);
+        };
+        place.insert(Queue {
+            active: 1,
+            together: true,
+            ..Queue::default()
+        });
+        Some(Began {
+            joined: 0,
+            among_others: true,
+        })
     }
 
     /// Gives a turn back. True when it is to be passed on, by [`Self::hold`] or [`Self::next`]: a change waits, and no other has the turn,

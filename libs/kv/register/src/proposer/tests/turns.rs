@@ -192,6 +192,19 @@ fn blind_writes_have_their_turn_together_and_behind_whoever_waits() {
 }
 
 #[test]
+fn a_turn_that_begins_shared_admits_blind_writes_until_another_change_waits() {
+    let mut turns = Turns::default();
+    for began in [turns.begin_shared(&key()), turns.begin(&key(), true)] {
+        assert!(began.is_some_and(Began::is_among_others));
+    }
+    assert!(turns.join(&key(), || swap(1, 2), || "swap").is_none());
+    assert!(turns.begin_shared(&key()).is_none(), "a swap waits before it");
+    assert!(!turns.leave(&key()));
+    assert_eq!(passed_on(&mut turns, None).expect("one waits").0, "swap");
+    assert!(turns.begin_shared(&key()).is_none(), "a swap is alone");
+}
+
+#[test]
 fn as_many_as_that_have_a_turn_together() {
     let mut turns = Turns::default();
     let joined = |turns: &mut Turns<usize>, number| turns.join(&key(), || blind("1"), || number).is_some();
