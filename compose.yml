@@ -175,11 +175,12 @@ services:
       <<: [*common, *door, *traces]
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${KVFRONT_PORT:-9000}
       BACKENDS: ${KV_BACKENDS:-kvstore_a=http://kvstore_a:9000,kvstore_b=http://kvstore_b:9000,kvstore_c=http://kvstore_c:9000}
-      BACKENDS_USER: # these five are for etcd
+      BACKENDS_USER: # these six are for etcd
       BACKENDS_PASS:
       BACKENDS_CA: # files in the container
       BACKENDS_CERT:
       BACKENDS_KEY:
+      BACKENDS_GROUP_WRITES:
       RF:
       READ_REPAIR:
       HINT_FLUSH_SEC:

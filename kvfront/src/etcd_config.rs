@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use etcd::Security;
 use http::uri::Authority;
 use service::secrets::Hidden;
-use service::settings::SettingError;
+use service::settings::{SettingError, switch};
 use service::tls::{Files, PemFile, Tls};
 
 const DEFAULT_PORT: u16 = 2379;
@@ -35,6 +35,10 @@ pub struct EtcdArgs {
     /// That user's password
     #[arg(long, env = "BACKENDS_PASS", value_name = "PASSWORD", hide_env_values = true, help_heading = HEADING)]
     backends_pass: Option<Hidden>,
+
+    /// 1: writes share transactions, which needs all kvfronts upgraded. 0: they do not. Unset: they do in a new namespace, or after a 1
+    #[arg(long, env = "BACKENDS_GROUP_WRITES", value_name = "0|1", value_parser = switch, help_heading = HEADING)]
+    backends_group_writes: Option<bool>,
 }
 
 /// The checked settings.
@@ -43,6 +47,8 @@ pub(crate) struct Target {
     pub(crate) members: Vec<String>,
     pub(crate) namespace: String,
     pub(crate) security: Security,
+    /// Whether writes share transactions. `None` leaves it to the namespace.
+    pub(crate) group_writes: Option<bool>,
 }
 
 impl EtcdArgs {
@@ -76,6 +82,7 @@ SettingError::new("BACKENDS", format!("{backends:?}"), takes)
                 tls: self.tls(scheme == "etcds://")?,
                 login,
             },
+            group_writes: self.backends_group_writes,
         }))
     }
 

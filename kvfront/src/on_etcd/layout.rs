@@ -7,6 +7,7 @@
 //! | `old/TIME/dKEY` | | when a tombstone may go |
 //! | `reverse/…` | | the keys in reverse order: etcd sorts backwards only after reading a whole range |
 //! | `collected` | | written with each removal of cells |
+//! | `grouped` | | present if a revision may change several cells; written with each one that does |
 
 use std::ops::Range;
 
@@ -38,6 +39,7 @@ pub(super) struct Layout {
     old: String,
     reverse: String,
     pub(super) collected: Bytes,
+    pub(super) grouped: Bytes,
 }
 
 impl Layout {
@@ -49,11 +51,17 @@ impl Layout {
             old: below("old/"),
             reverse: below("reverse/"),
             collected: below("collected").into(),
+            grouped: below("grouped").into(),
         }
     }
 
     pub(super) fn cell(&self, key: &Key) -> Bytes {
         [&self.cell, key.as_text()].concat().into()
+    }
+
+    /// The cells of all values and locks.
+    pub(super) fn all_cells(&self) -> RangeRequest {
+        between(self.cell.clone().into(), followed_by(self.cell.as_bytes(), &[LAST]))
     }
 
     /// The cells of a scan, in ascending order.

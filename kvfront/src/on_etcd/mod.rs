@@ -1,10 +1,11 @@
 //! The engine for `BACKENDS=etcd://…`. etcd replicates, and [`crate::cells`] runs the operations.
 //!
-//! - `layout`: what is stored there. `store`: reads and swaps.
+//! - `layout`: what is stored there. `store`: reads and swaps. `group`: how they share transactions.
 //! - `scan`, `watch`: the calls on many keys.
 //! - `collection`: expires values and removes tombstones. `health`: `/ready`, `/cluster` and metrics.
 
 mod collection;
+mod group;
 mod health;
 mod layout;
 mod scan;
@@ -14,7 +15,6 @@ mod watch;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd::Cluster;
 use register::change::Answer;
 use register::proposer::turns::Change;
 use register::proposer::{Limits, Outcome, Retry};
@@ -23,7 +23,6 @@ use service::{Shutdown, Tasks};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::layout::Layout;
 use self::store::Store;
 use crate::admission::Slots;
 use crate::answers::OpError;
@@ -64,10 +63,7 @@ impl EtcdEngine {
             clocks,
             slots: Slots::new(config.max_concurrent_ops),
             members: target.members.len(),
-            store: Store {
-                cluster: Cluster::new(target.members, &target.security),
-                layout: Layout::new(&target.namespace),
-            },
+            store: Store::new(target),
             metrics: Arc::new(FrontMetrics::new(registry)),
             patience: Duration::from_millis(Limits::default().deadline_ms),
             turns: Arc::default(),

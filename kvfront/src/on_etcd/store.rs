@@ -1,20 +1,71 @@
-//! Cells in etcd: each read is one `Range`, each swap one `Txn`.
+//! Cells in etcd: each read is one `Range`, each swap one `Txn`. Those that wait at the same moment are [sent together](super::group).
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd::Cluster;
-use etcd::messages::{Compare, Header, KeyValue, RangeRequest, RangeResponse, RequestOp, TxnRequest};
+use etcd::messages::{
+    Compare, Header, KeyValue, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseUnion, TxnRequest,
+};
 use register::proposer::Consistency;
 use register::{Key, State};
+use tokio::sync::OnceCell;
 
+use super::group::{Groups, Kind, Response, send_alone};
 use super::layout::{Layout, encode};
 use crate::cells::{Cell, CellError, Cells, Swap};
+use crate::etcd_config::Target;
 
 pub(super) struct Store {
-    pub(super) cluster: Cluster,
+    pub(super) cluster: Arc<Cluster>,
     pub(super) layout: Layout,
+    reads: Groups,
+    swaps: Groups,
+    /// `BACKENDS_GROUP_WRITES`
+    group_writes: Option<bool>,
+    /// Whether swaps are grouped. The first one decides.
+    are_swaps_grouped: OnceCell<bool>,
 }
 
 impl Store {
+    pub(super) fn new(target: Target) -> Self {
+        let cluster = Arc::new(Cluster::new(target.members, &target.security));
+        let layout = Layout::new(&target.namespace);
+        let marker = layout.grouped.clone();
+        Self {
+            reads: Groups::start(Arc::clone(&cluster), Kind::Reads),
+            swaps: Groups::start(Arc::clone(&cluster), Kind::Swaps { marker }),
+            group_writes: target.group_writes,
+            are_swaps_grouped: OnceCell::new(),
+            cluster,
+            layout,
+        }
+    }
+
+    /// Decides whether swaps share revisions, and marks the namespace if so. The watchers of older kvfronts see only the first change of
+    /// a revision, so a namespace that has cells and no mark needs the operator's consent.
+    async fn decide_grouping(&self) -> Result<bool, etcd::Error> {
+        if self.group_writes == Some(false) {
+            return Ok(false);
+        }
+        // Read in this order, because the mark is written before the first cell.
+        let may_mark = self.group_writes == Some(true) || self.first(1, self.layout.all_cells()).await?.kvs.is_empty();
+        let key = self.layout.grouped.clone();
+        if may_mark {
+            let value = Bytes::new();
+            return self.cluster.call(&PutRequest { key, value }).await.map(|_| true);
+        }
+        let mark = RangeRequest {
+            key,
+            ..RangeRequest::default()
+        };
+        let is_marked = !self.cluster.call(&mark).await?.kvs.is_empty();
+        if !is_marked {
+            tracing::info!("batches on etcd are slow: once all kvfronts are upgraded, set BACKENDS_GROUP_WRITES=1");
+        }
+        Ok(is_marked)
+    }
+
     /// The cluster's id and its present revision.
     pub(super) async fn header(&self) -> Result<Header, etcd::Error> {
         let request = RangeRequest {
@@ -54,13 +105,21 @@ impl Store {
 
 impl Cells for Store {
     async fn read(&self, key: &Key, consistency: Consistency) -> Result<Cell, CellError> {
-        let request = RangeRequest {
-            key: self.layout.cell(key),
-            serializable: consistency == Consistency::One,
-            ..RangeRequest::default()
-        };
-        let answer = self.cluster.call(&request).await?;
-        self.cell(&answer.kvs, answer.header.as_ref())
+        let cell = self.layout.cell(key);
+        if consistency == Consistency::One {
+            let request = RangeRequest {
+                key: cell,
+                serializable: true,
+                ..RangeRequest::default()
+            };
+            let found = self.cluster.call(&request).await?;
+            return self.cell(&found.kvs, found.header.as_ref());
+        }
+        let Response { header, body } = self.reads.call(&cell, RequestOp::get(cell.clone())).await?;
+        match body {
+            ResponseUnion::Range(found) => self.cell(&found.kvs, header.as_ref()),
+            _ => Err(other_response()),
+        }
     }
 
     async fn swap(&self, key: &Key, read: &Cell, next: &State) -> Result<Swap, CellError> {
@@ -87,20 +146,27 @@ impl Cells for Store {
             success.extend(was_due.map(RequestOp::delete));
             success.extend(due.map(|due| RequestOp::put(due, Bytes::new())));
         }
-        let answer = self
-            .cluster
-            .call(&TxnRequest {
-                compare,
-                success,
-                failure: vec![RequestOp::get(cell)],
-            })
-            .await?;
-        if answer.succeeded {
-            Ok(Swap::Done)
+        let request = RequestOp::nested(TxnRequest {
+            compare,
+            success,
+            failure: vec![RequestOp::get(cell.clone())],
+        });
+        let is_grouped = self.are_swaps_grouped.get_or_try_init(|| self.decide_grouping());
+        let Response { header, body } = if *is_grouped.await? {
+            self.swaps.call(&cell, request).await?
         } else {
-            self.cell(answer.found(), answer.header.as_ref()).map(Swap::Other)
+            send_alone(&self.cluster, &request).await?
+        };
+        match body {
+            ResponseUnion::Txn(swap) if swap.succeeded => Ok(Swap::Done),
+            ResponseUnion::Txn(swap) => self.cell(swap.found(), header.as_ref()).map(Swap::Other),
+            _ => Err(other_response()),
         }
     }
+}
+
+fn other_response() -> CellError {
+    CellError::Lost("etcd's response is of another kind than the request".to_owned())
 }
 
 impl From<etcd::Error> for CellError {

@@ -1,4 +1,4 @@
-//! `GET /watch` on etcd. A revision changes at most one cell, so it is all that a watcher has to remember.
+//! `GET /watch` on etcd. A revision changes its cells in the order of their [`Rank`], so a watcher remembers a revision and a rank.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,6 +12,7 @@ use futures_util::Stream;
 use tokio::time::{sleep, timeout};
 
 use super::EtcdEngine;
+use super::group::Rank;
 use crate::answers::OpError;
 use crate::key_space::KeySpace;
 use crate::scan::ScanRange;
@@ -20,25 +21,50 @@ use crate::watch::{HEARTBEAT_EVERY, Listener, ParsePositionError, Sink};
 /// The shortest and the longest pause before a watch is opened again.
 const REOPEN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
-/// A watch cursor: all changes up to this revision of this cluster were delivered.
+/// A watch cursor: all changes of this cluster up to this place were delivered.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Position {
     cluster: u64,
+    place: Place,
+}
+
+/// A place in the order of a cluster's changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
     revision: i64,
+    rank: Rank,
+}
+
+impl Place {
+    const fn end_of(revision: i64) -> Self {
+        Self {
+            revision,
+            rank: Rank::END,
+        }
+    }
+
+    /// The first revision that may have changes after this place.
+    fn next_revision(self) -> i64 {
+        self.revision + i64::from(self.rank == Rank::END)
+    }
 }
 
 impl From<Header> for Position {
     fn from(header: Header) -> Self {
         Self {
             cluster: header.cluster_id,
-            revision: header.revision,
+            place: Place::end_of(header.revision),
         }
     }
 }
 
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "etcd-{:x}-{}", self.cluster, self.revision)
+        write!(f, "etcd-{:x}-{}", self.cluster, self.place.revision)?;
+        match self.place.rank {
+            Rank::END => Ok(()),
+            Rank(rank) => write!(f, "-{rank:x}"),
+        }
     }
 }
 
@@ -47,11 +73,15 @@ impl FromStr for Position {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let read = || {
-            let (cluster, revision) = text.strip_prefix("etcd-")?.split_once('-')?;
-            Some(Self {
-                cluster: u64::from_str_radix(cluster, 16).ok()?,
-                revision: revision.parse().ok().filter(|revision| *revision >= 0)?,
-            })
+            let mut parts = text.strip_prefix("etcd-")?.splitn(3, '-');
+            let cluster = u64::from_str_radix(parts.next()?, 16).ok()?;
+            let revision = parts.next()?.parse().ok()?;
+            let rank = match parts.next() {
+                Some(rank) => Rank(u64::from_str_radix(rank, 16).ok()?),
+                None => Rank::END,
+            };
+            let place = Place { revision, rank };
+            Some(Self { cluster, place })
         };
         read().ok_or(ParsePositionError)
     }
@@ -142,7 +172,7 @@ impl<'a> Watcher<'a> {
                 sleep(self.backoff.next_pause()).await;
                 continue;
             };
-            if now.cluster != self.position.cluster || now.revision < self.position.revision {
+            if now.cluster != self.position.cluster || now.place < self.position.place {
                 gap = Some("this position is from another etcd, or from before a restore");
             }
             if let Some(reason) = gap {
@@ -167,7 +197,7 @@ impl<'a> Watcher<'a> {
         let request = WatchCreateRequest {
             key: cells.key,
             range_end: cells.range_end,
-            start_revision: self.position.revision + 1,
+            start_revision: self.position.place.next_revision(),
             progress_notify: true,
             filters: vec![NO_DELETES],
             fragment: true,
@@ -187,18 +217,24 @@ impl<'a> Watcher<'a> {
             }
             self.backoff.reset();
             if let Some(progress) = answer.header.filter(|_| answer.events.is_empty() && !answer.created) {
-                self.position.revision = self.position.revision.max(progress.revision);
+                self.position.place = self.position.place.max(Place::end_of(progress.revision));
                 self.send_position().await;
             }
-            for found in answer.events.into_iter().filter_map(|event| event.kv) {
+            let mut changes = answer.events.into_iter().filter_map(|event| event.kv).peekable();
+            while let Some(found) = changes.next() {
+                let (revision, rank) = (found.mod_revision, Rank::of(&found.key));
                 // A member that was behind when the watch began may report older changes.
-                if found.mod_revision <= self.position.revision {
+                if (Place { revision, rank }) <= self.position.place {
                     continue;
                 }
                 let Ok((key, state)) = store.layout.read_cell(&found) else {
                     return Ok("a key was written by another program");
                 };
-                self.position.revision = found.mod_revision;
+                let has_more = changes
+                    .peek()
+                    .map_or(answer.fragment, |next| next.mod_revision == revision);
+                let rank = if has_more { rank } else { Rank::END };
+                self.position.place = Place { revision, rank };
                 self.sink.change(&key, &state, false, &self.position);
                 self.send().await;
             }

@@ -12,6 +12,7 @@ mod conditions;
 mod consistency;
 mod counters;
 mod disks;
+mod etcd_groups;
 mod expiry;
 mod faults;
 mod following;

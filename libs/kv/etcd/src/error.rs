@@ -48,6 +48,12 @@ impl Error {
         self.says("request is too large") || self.says("received message larger than max")
     }
 
+    /// Whether the transaction exceeds `--max-txn-ops`.
+    #[must_use]
+    pub fn has_too_many_operations(&self) -> bool {
+        self.says("too many operations")
+    }
+
     /// Whether the error message contains this text. Many of etcd's errors differ only in their messages.
     pub(crate) fn says(&self, words: &str) -> bool {
         matches!(self, Self::Status { message, .. } if message.contains(words))

@@ -114,7 +114,7 @@ pub enum TargetUnion {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct RequestOp {
-    #[prost(oneof = "RequestUnion", tags = "1, 2, 3")]
+    #[prost(oneof = "RequestUnion", tags = "1, 2, 3, 4")]
     pub request: Option<RequestUnion>,
 }
 
@@ -126,11 +126,13 @@ pub enum RequestUnion {
     Put(PutRequest),
     #[prost(message, tag = "3")]
     Delete(DeleteRangeRequest),
+    #[prost(message, tag = "4")]
+    Txn(TxnRequest),
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub struct ResponseOp {
-    #[prost(oneof = "ResponseUnion", tags = "1, 2")]
+    #[prost(oneof = "ResponseUnion", tags = "1, 2, 4")]
     pub response: Option<ResponseUnion>,
 }
 
@@ -140,6 +142,8 @@ pub enum ResponseUnion {
     Range(RangeResponse),
     #[prost(message, tag = "2")]
     Put(PutResponse),
+    #[prost(message, tag = "4")]
+    Txn(TxnResponse),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -259,6 +263,8 @@ pub struct WatchResponse {
     pub compact_revision: i64,
     #[prost(string, tag = "6")]
     pub cancel_reason: String,
+    #[prost(bool, tag = "7")]
+    pub fragment: bool,
     #[prost(message, repeated, tag = "11")]
     pub events: Vec<Event>,
 }
@@ -382,6 +388,19 @@ impl RequestOp {
         Self {
             request: Some(RequestUnion::Delete(DeleteRangeRequest { key })),
         }
+    }
+
+    #[must_use]
+    pub fn nested(request: TxnRequest) -> Self {
+        Self {
+            request: Some(RequestUnion::Txn(request)),
+        }
+    }
+
+    /// Its size in a request.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.encoded_len()
     }
 }
 
