@@ -9,11 +9,15 @@
 //!
 //! Drones that will be ready soon cover too, from where they will be, with the time until then as delay. They are not moved.
 
+use assignment::Grid;
+
 use crate::geometry::Point;
 use crate::snapshot::Demand;
 
 /// Lower bound on the distances in Weiszfeld's step, which divides by them. It is small compared with a typical flight.
 const NEAR_KM: f64 = 0.2;
+/// Up to this many guards, comparing a point with all of them is cheaper than a grid.
+const COMPARED_MAX: usize = 128;
 
 /// A drone that covers demand.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -26,13 +30,43 @@ pub struct Guard {
     pub is_movable: bool,
 }
 
-/// The guard with the least reach, and the reach.
+impl Guard {
+    fn reach_km(&self, point: Point) -> f64 {
+        self.delay_km + self.at.km_to(point)
+    }
+}
+
+/// The first guard with the least reach, and the reach.
 fn nearest(guards: &[Guard], point: Point) -> Option<(usize, f64)> {
     guards
         .iter()
-        .map(|guard| guard.delay_km + guard.at.km_to(point))
+        .map(|guard| guard.reach_km(point))
         .enumerate()
         .min_by(|a, b| a.1.total_cmp(&b.1))
+}
+
+/// A grid of the guards, if they are many. [`nearest_in`] relies on delays that are not negative.
+fn grid_of(guards: &[Guard]) -> Option<Grid> {
+    if guards.len() <= COMPARED_MAX || !guards.iter().all(|guard| guard.delay_km >= 0.0) {
+        return None;
+    }
+    let points: Vec<(f64, f64)> = guards.iter().map(|guard| (guard.at.x, guard.at.y)).collect();
+    Grid::new(&points).ok()
+}
+
+/// The same as [`nearest`]. It stops at the first guard whose distance alone exceeds the best reach.
+fn nearest_in(grid: &Grid, guards: &[Guard], point: Point) -> Option<(usize, f64)> {
+    let mut best: Option<(usize, f64)> = None;
+    for near in grid.nearest(point.x, point.y) {
+        if best.is_some_and(|(_, least_km)| near.distance() > least_km) {
+            break;
+        }
+        let reach_km = guards[near.index].reach_km(point);
+        if best.is_none_or(|(index, least_km)| (reach_km, near.index) < (least_km, index)) {
+            best = Some((near.index, reach_km));
+        }
+    }
+    best
 }
 
 /// Mean reach of the demand, in km: the quantity that [`relax`] reduces. `None` without guards or demand.
@@ -56,8 +90,13 @@ pub fn relax(guards: &mut [Guard], demand: &Demand, rounds: usize) {
     let mut pulls = vec![(0.0, 0.0, 0.0); guards.len()];
     for _ in 0..rounds {
         pulls.fill((0.0, 0.0, 0.0));
+        let grid = grid_of(guards);
         for &(point, weight) in &demand.points {
-            let Some((index, _)) = nearest(guards, point) else {
+            let found = match &grid {
+                Some(grid) => nearest_in(grid, guards, point),
+                None => nearest(guards, point),
+            };
+            let Some((index, _)) = found else {
                 continue;
             };
             let share = weight / guards[index].at.km_to(point).max(NEAR_KM);
@@ -70,6 +109,32 @@ pub fn relax(guards: &mut [Guard], demand: &Demand, rounds: usize) {
             if guard.is_movable && pull.0 > 0.0 {
                 guard.at = Point::new(pull.1 / pull.0, pull.2 / pull.0);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// Whole coordinates and delays make many ties.
+        #[test]
+        fn a_grid_finds_the_guard_that_comparing_all_finds(
+            guards in vec((0..20_u8, 0..20_u8, 0..6_u8), COMPARED_MAX + 1..300),
+            (x, y) in (-5..25_i8, -5..25_i8),
+        ) {
+            let guard = |&(x, y, delay_km): &(u8, u8, u8)| Guard {
+                at: Point::new(x.into(), y.into()),
+                delay_km: delay_km.into(),
+                is_movable: true,
+            };
+            let guards: Vec<Guard> = guards.iter().map(guard).collect();
+            let (grid, point) = (grid_of(&guards).unwrap(), Point::new(x.into(), y.into()));
+            prop_assert_eq!(nearest_in(&grid, &guards, point), nearest(&guards, point));
         }
     }
 }
