@@ -83,6 +83,7 @@ fn completions(shell: clap_complete::Shell) -> Vec<u8> {
 }
 
 fn run_up(args: &UpArgs) -> anyhow::Result<()> {
+    allocator::disable_huge_pages();
     let common = CommonArgs {
         worker_threads: None,
         log: args.log.clone(),

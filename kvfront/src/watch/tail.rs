@@ -18,6 +18,8 @@ use crate::transport::changes::{ChangesClient, FeedRange};
 const MAX_CHANGES: usize = 16_384;
 /// Most bytes of states kept per node.
 const MAX_BYTES: usize = 16 << 20;
+/// How long a change is kept. Watchers take it within milliseconds, and one that comes later asks the node, which keeps more.
+const KEPT_FOR: Duration = Duration::from_secs(5);
 /// Most changes asked for at once.
 pub(super) const RANGE_LIMIT: u32 = 1_024;
 /// An answer with fewer bytes of states was not ended early for its size.
@@ -65,8 +67,27 @@ struct Log {
     commit: u64,
     /// Everything the node committed before this time is told.
     as_of: Option<Instant>,
-    changes: VecDeque<Arc<AcceptedChange>>,
+    changes: VecDeque<Kept>,
     bytes: usize,
+}
+
+#[derive(Debug)]
+struct Kept {
+    change: Arc<AcceptedChange>,
+    since: Instant,
+}
+
+impl Log {
+    /// Drops the oldest changes while there are too many, or they are too old.
+    fn trim(&mut self, now: Instant) {
+        while let Some(Kept { change, since }) = self.changes.front()
+            && (self.changes.len() > MAX_CHANGES || self.bytes > MAX_BYTES || now - *since > KEPT_FOR)
+        {
+            self.bytes -= change.state.size_bytes();
+            self.after = change.commit;
+            self.changes.pop_front();
+        }
+    }
 }
 
 impl Tail {
@@ -86,8 +107,9 @@ impl Tail {
         if cursor.commit < log.after || cursor.commit > log.commit {
             return TailRead::NotKept;
         }
-        let first = log.changes.partition_point(|change| change.commit <= cursor.commit);
-        let changes: Vec<_> = log.changes.range(first..).take(max).cloned().collect();
+        let first = log.changes.partition_point(|kept| kept.change.commit <= cursor.commit);
+        let wanted = log.changes.range(first..).take(max);
+        let changes: Vec<_> = wanted.map(|kept| Arc::clone(&kept.change)).collect();
         let more = first + changes.len() < log.changes.len();
         let commit = match changes.last() {
             Some(last) if more => last.commit,
@@ -186,15 +208,15 @@ impl Tail {
             log.as_of = Some(asked);
         }
         log.commit = reply.commit;
+        let now = Instant::now();
         for change in reply.changes {
             log.bytes += change.state.size_bytes();
-            log.changes.push_back(Arc::new(change));
+            log.changes.push_back(Kept {
+                change: Arc::new(change),
+                since: now,
+            });
         }
-        while log.changes.len() > MAX_CHANGES || log.bytes > MAX_BYTES {
-            let Some(oldest) = log.changes.pop_front() else { break };
-            log.bytes -= oldest.state.size_bytes();
-            log.after = oldest.commit;
-        }
+        log.trim(now);
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Log>> {

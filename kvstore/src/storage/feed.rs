@@ -2,19 +2,25 @@
 //!
 //! It is kept in memory only. After a restart it starts at the commit found in the database. A watcher that asks for earlier changes learns
 //! that they are lost. The same happens to a watcher that falls behind by more than the feed holds.
+//!
+//! Watchers take a change within milliseconds. Older changes serve only those that reconnect, and are kept compressed.
+
+mod block;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use register::Key;
 use register::message::AcceptedChange;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
+use self::block::Block;
 use super::rows::Stored;
 
 /// Most changes kept: some ten seconds of full load, enough for a watcher to restart.
 pub(crate) const MAX_FEED_CHANGES: usize = 65_536;
-/// Most bytes kept. The cache shares these states, so they often take no extra memory.
+/// Most bytes kept, before compression.
 pub(crate) const MAX_FEED_BYTES: usize = 32 * 1024 * 1024;
 /// An answer ends early once its states exceed this many bytes.
 const MAX_ANSWER_BYTES: usize = 4 * 1024 * 1024;
@@ -22,6 +28,10 @@ const MAX_ANSWER_BYTES: usize = 4 * 1024 * 1024;
 pub(crate) const MAX_WAITING: usize = 64;
 /// Bytes an entry takes beside key and record.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
+/// Changes are compressed after one to two of these periods. Under the heaviest load they leave the feed sooner, and cost the writer nothing.
+const PLAIN_FOR: Duration = Duration::from_secs(2);
+/// A block ends once its changes weigh this much. An append compresses one block at most, which bounds how long it holds up the writer.
+const BLOCK_BYTES: usize = 128 * 1024;
 
 /// A range of consecutive changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,15 +57,83 @@ pub(crate) struct Feed {
 
 #[derive(Debug)]
 struct Ring {
+    /// The older changes.
+    blocks: VecDeque<Block>,
+    /// The changes after those.
     entries: VecDeque<(Key, Arc<Stored>)>,
+    /// Of blocks and entries together.
+    changes: usize,
     bytes: usize,
+    /// Changes up to this commit are old enough for a block.
+    old_commit: u64,
+    /// When the current period began, and the last commit then.
+    period: (Instant, u64),
     max_changes: usize,
     max_bytes: usize,
     incarnation: u64,
-    /// Every change after this commit is in `entries`.
+    /// Every change after this commit is in `blocks` or `entries`.
     complete_after: u64,
     /// The last commit.
     commit: u64,
+}
+
+impl Ring {
+    /// Drops the oldest changes until the rest is within the limits.
+    fn trim(&mut self) {
+        while self.changes > self.max_changes || self.bytes > self.max_bytes {
+            let (changes, bytes, last_commit) = if let Some(block) = self.blocks.pop_front() {
+                (block.changes, block.bytes, block.last_commit)
+            } else if let Some(entry) = self.entries.pop_front() {
+                (1, weight(&entry), entry.1.commit)
+            } else {
+                return;
+            };
+            self.changes -= changes;
+            self.bytes -= bytes;
+            self.complete_after = last_commit;
+        }
+    }
+
+    /// Moves the oldest entries into a block, if they are old enough.
+    fn compress(&mut self, now: Instant) {
+        if now.duration_since(self.period.0) >= PLAIN_FOR {
+            self.old_commit = self.period.1;
+            self.period = (now, self.commit);
+        }
+        let (mut changes, mut bytes) = (Vec::new(), 0);
+        for entry in &self.entries {
+            if entry.1.commit > self.old_commit || bytes >= BLOCK_BYTES {
+                break;
+            }
+            let Some(change) = change_of(entry) else { break };
+            changes.push(change);
+            bytes += weight(entry);
+        }
+        if !changes.is_empty()
+            && let Some(block) = Block::pack(&changes, bytes)
+        {
+            self.entries.drain(..block.changes);
+            self.blocks.push_back(block);
+        }
+    }
+
+    /// The changes after a commit, in order. `None` stands for changes that cannot be read.
+    fn changes_after(&self, commit: u64) -> impl Iterator<Item = Option<AcceptedChange>> {
+        let first_block = self.blocks.partition_point(|block| block.last_commit <= commit);
+        let unpacked = self
+            .blocks
+            .range(first_block..)
+            .flat_map(move |block| match block.unpack() {
+                Some(changes) => changes
+                    .into_iter()
+                    .filter(|change| change.commit > commit)
+                    .map(Some)
+                    .collect(),
+                None => vec![None],
+            });
+        let first = self.entries.partition_point(|(_, stored)| stored.commit <= commit);
+        unpacked.chain(self.entries.range(first..).filter_map(change_of).map(Some))
+    }
 }
 
 impl Feed {
@@ -66,8 +144,12 @@ impl Feed {
 
     fn with_limits(incarnation: u64, commit: u64, max_changes: usize, max_bytes: usize) -> Self {
         let ring = Ring {
+            blocks: VecDeque::new(),
             entries: VecDeque::new(),
+            changes: 0,
             bytes: 0,
+            old_commit: commit,
+            period: (Instant::now(), commit),
             max_changes,
             max_bytes,
             incarnation,
@@ -83,17 +165,17 @@ impl Feed {
 
     /// Adds the states accepted up to `commit`, which is durable and visible to readers.
     pub(crate) fn append(&self, accepted: Vec<(Key, Arc<Stored>)>, commit: u64) {
+        self.append_at(accepted, commit, Instant::now());
+    }
+
+    fn append_at(&self, accepted: Vec<(Key, Arc<Stored>)>, commit: u64, now: Instant) {
         let mut ring = self.lock();
-        for entry in accepted {
-            ring.bytes += weight(&entry);
-            ring.entries.push_back(entry);
-        }
-        while ring.entries.len() > ring.max_changes || ring.bytes > ring.max_bytes {
-            let Some(oldest) = ring.entries.pop_front() else { break };
-            ring.bytes -= weight(&oldest);
-            ring.complete_after = oldest.1.commit;
-        }
+        ring.changes += accepted.len();
+        ring.bytes += accepted.iter().map(weight).sum::<usize>();
+        ring.entries.extend(accepted);
         ring.commit = commit;
+        ring.trim();
+        ring.compress(now);
         drop(ring);
         self.moved.send_modify(|_| ());
     }
@@ -101,8 +183,10 @@ impl Feed {
     /// Starts again after `commit` of this incarnation.
     pub(crate) fn reset(&self, incarnation: u64, commit: u64) {
         let mut ring = self.lock();
+        ring.blocks.clear();
         ring.entries.clear();
-        ring.bytes = 0;
+        (ring.changes, ring.bytes) = (0, 0);
+        (ring.old_commit, ring.period.1) = (commit, commit);
         (ring.incarnation, ring.complete_after, ring.commit) = (incarnation, commit, commit);
         drop(ring);
         self.moved.send_modify(|_| ());
@@ -121,25 +205,19 @@ impl Feed {
         if lost {
             return page;
         }
-        let first = ring
-            .entries
-            .partition_point(|(_, stored)| stored.commit <= after_commit);
         let mut bytes = 0;
-        for (key, stored) in ring.entries.range(first..) {
+        for change in ring.changes_after(after_commit) {
             if page.changes.len() >= limit || bytes >= MAX_ANSWER_BYTES {
                 page.commit = page.changes.last().map_or(after_commit, |change| change.commit);
                 break;
             }
-            bytes += stored.record.size_bytes();
-            // Only records with an accepted state are appended.
-            if let Some(state) = &stored.record.state {
-                page.changes.push(AcceptedChange {
-                    commit: stored.commit,
-                    key: key.clone(),
-                    accepted: stored.record.accepted,
-                    state: state.clone(),
-                });
-            }
+            let Some(change) = change else {
+                page.changes.clear();
+                page.lost = true;
+                break;
+            };
+            bytes += change.state.size_bytes();
+            page.changes.push(change);
         }
         page
     }
@@ -176,6 +254,16 @@ impl Feed {
     }
 }
 
+/// Never `None` in the feed: only records with an accepted state are appended.
+fn change_of((key, stored): &(Key, Arc<Stored>)) -> Option<AcceptedChange> {
+    Some(AcceptedChange {
+        commit: stored.commit,
+        key: key.clone(),
+        accepted: stored.record.accepted,
+        state: stored.record.state.clone()?,
+    })
+}
+
 fn weight((key, stored): &(Key, Arc<Stored>)) -> usize {
     ENTRY_OVERHEAD_BYTES + key.as_text().len() + stored.record.size_bytes()
 }
@@ -209,7 +297,7 @@ mod tests {
         /// order, or learns that some are lost.
         #[test]
         fn nothing_is_missed_without_saying_so(
-            appends in proptest::collection::vec((0u64..4, 0u64..3, 0usize..400), 1..60),
+            appends in proptest::collection::vec((0u64..4, 0u64..3, 0usize..400, 0u32..2), 1..60),
             asks in proptest::collection::vec((any::<bool>(), 1usize..5), 60),
             max_changes in 1usize..20,
             max_bytes in 500usize..6_000,
@@ -217,15 +305,18 @@ mod tests {
             let feed = Feed::with_limits(1, 0, max_changes, max_bytes);
             let (mut commit, mut all) = (0, Vec::new());
             let (mut after, mut told) = (0, Vec::new());
-            for ((accepted, promised, value_bytes), (ask, limit)) in appends.into_iter().zip(asks) {
+            let mut now = Instant::now();
+            for ((accepted, promised, value_bytes, periods), (ask, limit)) in appends.into_iter().zip(asks) {
                 let entries: Vec<_> = (1..=accepted).map(|n| entry(commit + n, value_bytes)).collect();
                 all.extend(entries.iter().map(|(_, stored)| stored.commit));
                 commit += accepted + promised;
-                feed.append(entries, commit);
+                now += PLAIN_FOR * periods;
+                feed.append_at(entries, commit, now);
                 let ring = feed.lock();
-                let bytes: usize = ring.entries.iter().map(weight).sum();
-                prop_assert_eq!(ring.bytes, bytes);
-                prop_assert!(bytes <= max_bytes && ring.entries.len() <= max_changes);
+                let in_blocks: usize = ring.blocks.iter().map(|block| block.bytes).sum();
+                let bytes = in_blocks + ring.entries.iter().map(weight).sum::<usize>();
+                prop_assert_eq!((ring.bytes, ring.changes), (bytes, ring.changes_after(0).count()));
+                prop_assert!(bytes <= max_bytes && ring.changes <= max_changes);
                 drop(ring);
                 if !ask {
                     continue;
@@ -244,6 +335,36 @@ mod tests {
                 prop_assert_eq!(&told, &expected);
             }
         }
+    }
+
+    #[test]
+    fn old_changes_release_their_records_and_are_read_as_before() {
+        let feed = Feed::new(1, 0);
+        let entries: Vec<_> = (1..=300).map(|commit| entry(commit, 1_000)).collect();
+        let start = Instant::now();
+        feed.append_at(entries.clone(), 300, start + PLAIN_FOR);
+        let pages =
+            || [(0, 1_000), (7, 200), (299, 5), (300, 5)].map(|(after, limit)| feed.page_after(1, after, limit));
+        let plain = pages();
+        let still_held = || {
+            entries
+                .iter()
+                .filter(|(_, stored)| Arc::strong_count(stored) > 1)
+                .count()
+        };
+        assert_eq!((plain[0].changes.len(), still_held()), (300, 300));
+
+        feed.append_at(Vec::new(), 300, start + 2 * PLAIN_FOR);
+        assert!((1..300).contains(&still_held()), "one block per append");
+        assert_eq!(pages(), plain);
+        for _ in 0..2 {
+            feed.append_at(Vec::new(), 300, start + 2 * PLAIN_FOR);
+        }
+        assert_eq!(still_held(), 0);
+        assert_eq!(pages(), plain);
+
+        feed.reset(2, 0);
+        assert_eq!(feed.page_after(2, 0, 5).changes, []);
     }
 
     #[test]

@@ -1,0 +1,34 @@
+//! Consecutive changes of the feed, compressed. Versions of one record differ little, so they shrink to a fraction.
+
+use register::message::AcceptedChange;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Block {
+    /// The commit of its last change.
+    pub(super) last_commit: u64,
+    /// Number of its changes.
+    pub(super) changes: usize,
+    /// What its changes weighed before. The feed's limit counts this, so its reach does not depend on the values.
+    pub(super) bytes: usize,
+    compressed: Box<[u8]>,
+}
+
+impl Block {
+    /// None if there are no changes, or they cannot be encoded.
+    pub(super) fn pack(changes: &[AcceptedChange], bytes: usize) -> Option<Self> {
+        let encoded = postcard::to_stdvec(changes).ok()?;
+        Some(Self {
+            last_commit: changes.last()?.commit,
+            changes: changes.len(),
+            bytes,
+            compressed: lz4_flex::block::compress_prepend_size(&encoded).as_slice().into(),
+        })
+    }
+
+    /// None if its memory is damaged.
+    pub(super) fn unpack(&self) -> Option<Vec<AcceptedChange>> {
+        let encoded = lz4_flex::block::decompress_size_prepended(&self.compressed).ok()?;
+        postcard::from_bytes(&encoded).ok()
+    }
+}
