@@ -51,6 +51,9 @@ impl EtcdEngine {
             loop {
                 // A successful read proves that there is a quorum, and that we may access the keys.
                 let read = self.store.header().await.map_err(|error| error.to_string());
+                if read.is_ok() {
+                    self.store.mark_if_asked().await;
+                }
                 match read.and_then(|_| self.check_clock()) {
                     Ok(()) => beat.ok(),
                     Err(error) => beat.failed(error),

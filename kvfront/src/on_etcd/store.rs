@@ -23,7 +23,7 @@ pub(super) struct Store {
     swaps: Groups,
     /// `BACKENDS_GROUP_WRITES`
     group_writes: Option<bool>,
-    /// Whether swaps are grouped. The first one decides.
+    /// Whether swaps are grouped. The first one decides, unless the operator has asked for it.
     are_swaps_grouped: OnceCell<bool>,
 }
 
@@ -40,6 +40,20 @@ impl Store {
             cluster,
             layout,
         }
+    }
+
+    /// Marks the namespace if the operator has asked for groups, so that it remembers even if this kvfront never writes.
+    pub(super) async fn mark_if_asked(&self) {
+        if self.group_writes == Some(true)
+            && let Err(error) = self.is_grouping().await
+        {
+            tracing::debug!(%error, "the namespace is marked at the next check");
+        }
+    }
+
+    async fn is_grouping(&self) -> Result<bool, etcd::Error> {
+        let decided = self.are_swaps_grouped.get_or_try_init(|| self.decide_grouping());
+        decided.await.copied()
     }
 
     /// Decides whether swaps share revisions, and marks the namespace if so. The watchers of older kvfronts see only the first change of
@@ -61,7 +75,7 @@ impl Store {
         };
         let is_marked = !self.cluster.call(&mark).await?.kvs.is_empty();
         if !is_marked {
-            tracing::info!("batches on etcd are slow: once all kvfronts are upgraded, set BACKENDS_GROUP_WRITES=1");
+            tracing::warn!("batches on etcd are slow: once all kvfronts are upgraded, set BACKENDS_GROUP_WRITES=1");
         }
         Ok(is_marked)
     }
@@ -151,8 +165,7 @@ impl Cells for Store {
             success,
             failure: vec![RequestOp::get(cell.clone())],
         });
-        let is_grouped = self.are_swaps_grouped.get_or_try_init(|| self.decide_grouping());
-        let Response { header, body } = if *is_grouped.await? {
+        let Response { header, body } = if self.is_grouping().await? {
             self.swaps.call(&cell, request).await?
         } else {
             send_alone(&self.cluster, &request).await?

@@ -20,6 +20,8 @@ use crate::watch::{HEARTBEAT_EVERY, Listener, ParsePositionError, Sink};
 
 /// The shortest and the longest pause before a watch is opened again.
 const REOPEN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+/// Hexadecimal digits of a rank in a position. The width is fixed, so that a truncated position is rejected.
+const RANK_DIGITS: usize = 16;
 
 /// A watch cursor: all changes of this cluster up to this place were delivered.
 #[derive(Debug, Clone, Copy)]
@@ -63,7 +65,7 @@ impl fmt::Display for Position {
         write!(f, "etcd-{:x}-{}", self.cluster, self.place.revision)?;
         match self.place.rank {
             Rank::END => Ok(()),
-            Rank(rank) => write!(f, "-{rank:x}"),
+            Rank(rank) => write!(f, "-{rank:0RANK_DIGITS$x}"),
         }
     }
 }
@@ -77,7 +79,8 @@ impl FromStr for Position {
             let cluster = u64::from_str_radix(parts.next()?, 16).ok()?;
             let revision = parts.next()?.parse().ok()?;
             let rank = match parts.next() {
-                Some(rank) => Rank(u64::from_str_radix(rank, 16).ok()?),
+                Some(rank) if rank.len() == RANK_DIGITS => Rank(u64::from_str_radix(rank, 16).ok()?),
+                Some(_) => return None,
                 None => Rank::END,
             };
             let place = Place { revision, rank };

@@ -60,6 +60,9 @@ async fn a_watcher_resumes_after_any_change_of_a_shared_revision() {
     let client = front(&etcd, &[]).await;
     let changes = put_all(&client).await;
     assert!(revisions(&changes) < KEYS);
+    let inner = changes.iter().find(|change| change.id.split('-').count() == 4).unwrap();
+    let truncated = &inner.id[..inner.id.len() - 1];
+    assert_eq!(client.get(&format!("/watch?after={truncated}")).await.0, 422);
     client.put("k", json!("last")).await;
     for (seen, change) in changes.iter().enumerate() {
         let mut events = Events::open(&client, &format!("prefix=k&after={}", change.id)).await;
@@ -115,6 +118,6 @@ async fn existing_data_gets_shared_revisions_only_once_the_operator_allows_them(
     let is_grouped = async |flags: &[&str]| revisions(&put_all(&front(&etcd, flags).await).await) < KEYS;
     assert!(!is_grouped(&["--backends-group-writes", "0"]).await);
     assert!(!is_grouped(&[]).await, "an older kvfront may be watching");
-    assert!(is_grouped(&["--backends-group-writes", "1"]).await);
-    assert!(is_grouped(&[]).await, "the namespace remembers it");
+    front(&etcd, &["--backends-group-writes", "1"]).await;
+    assert!(is_grouped(&[]).await, "the namespace remembers it without a write");
 }
