@@ -31,7 +31,7 @@ pub enum Acquisition {
     Held(Holder),
 }
 
-/// Whoever holds a lock that was requested. A kvfront of an earlier release tells only `expires_in`.
+/// The holder of a requested lock. A kvfront of an earlier release reports only `expires_in`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Holder {
     /// The holder's owner, if it gave one.
@@ -62,7 +62,7 @@ impl Kv {
         request: LockRequest<'_>,
         cancelled: impl Future<Output = ()>,
     ) -> Result<Option<Acquisition>, KvError> {
-        /// Whoever cancels does not want to wait for a kvfront that hangs.
+        /// Bounds how long a cancellation waits for an unresponsive kvfront.
         const RELEASE_WITHIN: Duration = Duration::from_secs(1);
         let name = self.transport.new_name();
         let result = tokio::select! {
@@ -105,7 +105,7 @@ impl Kv {
                 "ok, but without token and fence",
             ));
         };
-        // The time to live began no earlier than this. A retry is told the time that is left of it.
+        // The time to live began no earlier than this. The response to a retry has the remaining time.
         let waited = duration(answer.waited_sec)
             .unwrap_or_default()
             .min(response.sent_at.elapsed());

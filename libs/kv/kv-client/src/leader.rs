@@ -1,4 +1,4 @@
-//! Observing an election. The leader is whoever holds the lock with the election's name.
+//! Observing an election. The leader is the holder of the lock with the election's name.
 
 use std::time::Duration;
 

@@ -39,7 +39,7 @@ async fn a_write_with_unknown_outcome_is_recognised_as_its_own() {
 
 #[tokio::test]
 async fn another_writers_value_is_neither_overwritten_nor_removed() {
-    // Even an equal value, or null, belongs to whoever wrote it.
+    // Even an equal value, or null, belongs to its writer.
     for theirs in ["host:80".into(), "other".into(), serde_json::Value::Null] {
         let fake = FakeKv::start().await;
         let mut entry = registration(&fake);

@@ -21,7 +21,7 @@ pub(super) enum Attempt<T> {
     Interrupted,
 }
 
-/// Repeats `attempt`, which is told how long the server may wait, for `wait_sec` or else without limit. Returns `None` at
+/// Repeats `attempt`, whose argument is how long the server may wait, for `wait_sec` or else without limit. Returns `None` at
 /// the time limit or on Ctrl-C.
 ///
 /// # Errors
