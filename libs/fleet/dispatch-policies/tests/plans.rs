@@ -173,6 +173,35 @@ fn large_fleets_are_matched_as_well_from_the_nearest() {
     assert!((cost(32) - cost(400)).abs() < 0.01, "{} {}", cost(32), cost(400));
 }
 
+/// Drones stand on one spot, or a few metres apart.
+#[test]
+fn all_drones_of_a_depot_can_get_orders_in_one_plan() {
+    let orders: Vec<Order> = (0..500_u32)
+        .map(|index| {
+            order(
+                index.into(),
+                Point::new(f64::from(index % 20), f64::from(index / 25)),
+                0.0,
+            )
+        })
+        .collect();
+    for apart_km in [0.0, 0.002] {
+        let parked = |index: u32| {
+            let (depot, row, column) = (f64::from(index % 2), f64::from(index / 40), f64::from(index / 2 % 20));
+            Point::new(5.0 + 300.0 * depot + row * apart_km, 5.0 + column * apart_km)
+        };
+        let drones: Vec<Drone> = (0..1_000)
+            .map(|index| drone(index.into(), parked(index), 0.0))
+            .collect();
+        let plan = plan(&Optimal::default(), &orders, &drones, &Demand::unknown());
+        assert_eq!(plan.pickups.len(), orders.len(), "{apart_km} km apart");
+        assert!(
+            plan.pickups.iter().all(|&(_, by)| by % 2 == 0),
+            "the far depot is not needed"
+        );
+    }
+}
+
 /// A wall along x = 10 from y = 0 to 19: who is on the other side flies round its end.
 struct Walled;
 

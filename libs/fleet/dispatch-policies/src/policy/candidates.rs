@@ -1,7 +1,7 @@
 //! Which drones an order is compared with in a matching.
 
-use assignment::Grid;
-
+use super::sites::Sites;
+use crate::geometry::Point;
 use crate::snapshot::{Heading, Snapshot};
 
 /// With up to this many drones, every drone is a candidate for every order. With more, each order lists only its nearest drones.
@@ -58,8 +58,8 @@ pub(super) fn candidate(
 
 /// Which drones an order's row lists.
 pub(super) struct Nearest {
-    /// One grid of the ready drones and one of the busy drones, each with their indices among those taking part. `None` for small fleets.
-    grids: Option<[(Grid, Vec<usize>); 2]>,
+    /// The ready drones and the busy drones, as indices among those taking part. `None` for small fleets.
+    grids: Option<[Sites; 2]>,
     /// Per order, the place of the drone that is on its way to it.
     coming: Vec<Option<usize>>,
     /// How many take part.
@@ -76,15 +76,11 @@ impl Nearest {
             }
         }
         let grid = |is_ready: bool| {
-            let places: Vec<usize> = (0..taking.len())
-                .filter(|&place| snapshot.drones[taking[place]].is_ready() == is_ready)
+            let drones: Vec<(usize, Point)> = (taking.iter().map(|&drone| &snapshot.drones[drone]).enumerate())
+                .filter(|(_, drone)| drone.is_ready() == is_ready)
+                .map(|(place, drone)| (place, drone.at))
                 .collect();
-            let points: Vec<(f64, f64)> = places
-                .iter()
-                .map(|&place| snapshot.drones[taking[place]].at)
-                .map(|at| (at.x, at.y))
-                .collect();
-            Grid::new(&points).ok().map(|grid| (grid, places))
+            Sites::new(&drones, count)
         };
         let is_small = taking.len() <= DENSE_MAX;
         // If a grid rejects a coordinate (not finite), every drone is a candidate for every order, as in a small fleet.
@@ -117,9 +113,8 @@ impl Nearest {
         };
         let origin = snapshot.orders[order].origin;
         let mut looked_at = 0;
-        for (grid, places) in grids {
-            let near = grid.nearest(origin.x, origin.y);
-            let fit = near.filter_map(|near| Some((near.distance(), one(places[near.index])?)));
+        for sites in grids {
+            let fit = (sites.nearest(origin, order)).filter_map(|(km, place)| Some((km, one(place)?)));
             looked_at += nearest_by_way(fit, self.count, listed);
         }
         // The drone on its way stays a candidate, however far: else a swap could cost minutes.

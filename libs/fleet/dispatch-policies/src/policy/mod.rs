@@ -5,3 +5,4 @@ pub mod coverage;
 pub mod greedy;
 pub mod matching;
 pub mod optimal;
+mod sites;
