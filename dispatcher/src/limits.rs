@@ -50,8 +50,8 @@ pub const LOCK_TTL_SEC: f64 = 1.0;
 /// How long an order or drone is skipped after another writer held its lock or a request for its key failed, in seconds.
 pub const HOLD_OFF_SEC: f64 = 0.3;
 
-/// Assignments carried out concurrently.
-pub const ASSIGN_CONCURRENCY: usize = 16;
+/// Assignments carried out concurrently. Each waits for several commits in a row, which concurrent ones share.
+pub const ASSIGN_CONCURRENCY: usize = 100;
 
 /// How often a change of a drone is tried anew after losing the race against the simulator.
 pub const CAS_ATTEMPTS: usize = 6;

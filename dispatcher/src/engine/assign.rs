@@ -94,12 +94,14 @@ impl Engine {
     /// true if another round should follow at once.
     pub(super) async fn assign(&mut self, assignments: Vec<Assignment>, step: Step) -> bool {
         let now = self.now();
-        let mut again = false;
+        let (mut is_overtaken, mut done) = (false, 0);
         for (pair, attempt) in self.attempt_all(assignments, step, now).await {
-            again |= matches!(attempt.outcome, Outcome::Overtaken);
+            is_overtaken |= matches!(attempt.outcome, Outcome::Overtaken);
+            done += usize::from(matches!(attempt.outcome, Outcome::Done));
             self.settle(&pair, attempt, step, now);
         }
-        again
+        // A round that reaches its limit has probably left orders for which drones are free.
+        is_overtaken || done >= self.parts.rules.max_assign_per_round
     }
 
     /// Tries each of these pairs, [`ASSIGN_CONCURRENCY`] at a time.

@@ -130,3 +130,17 @@ async fn late_and_repeated_hints_change_nothing() {
     assert_eq!(world.delivery(&id), before);
     world.check_at_rest();
 }
+
+#[tokio::test]
+async fn a_round_that_reaches_its_limit_of_assignments_asks_for_another() {
+    let mut limited = rules();
+    limited.max_assign_per_round = 2;
+    let mut world = World::under(Policy::Optimal, 9, limited);
+    let ids = [(); 3].map(|()| world.order(NEAR_A, NEAR_B, 1.0));
+    let mut engine = world.another_engine();
+    for (assigned, again) in [(2, true), (3, false)] {
+        let report = engine.round(dispatcher::hints::Hints::default()).await.unwrap();
+        let has_drone = ids.iter().filter(|id| world.status(id).has_drone());
+        assert_eq!((has_drone.count(), report.again), (assigned, again));
+    }
+}
