@@ -47,6 +47,13 @@ class Program:
 
         await wait_for(f"{self.log} names an address", START_SEC, listens)
 
+    def resident_mib(self) -> float:
+        status = Path(f"/proc/{self.process.pid}/status").read_text() if self.process else ""
+        found = re.search(r"VmRSS:\s+(\d+)", status)
+        if not found:
+            raise RuntimeError(f"{self.path} does not run")
+        return int(found[1]) / 1024
+
     def signal(self, number: int) -> None:
         if self.process:
             self.process.send_signal(number)

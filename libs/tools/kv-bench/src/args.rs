@@ -15,7 +15,7 @@ const MAX_CLIENTS: usize = 4_096;
 
 /// Measure the KV beside etcd and Redis: the same work against each in turn, several rounds
 ///
-/// Starts three kvstores and a kvfront (the programs beside this one), three etcds and a Redis, with their data in one folder that is removed afterwards.
+/// Starts kvstores and a kvfront (the programs beside this one), three etcds and a Redis, with their data in one folder that is removed afterwards.
 /// See docs/benchmarks.md.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
@@ -36,6 +36,10 @@ pub struct Args {
     /// With --url: process numbers of the servers, comma-separated, to count their CPU time
     #[arg(long, requires = "url", value_delimiter = ',', value_name = "PIDS")]
     pub pids: Vec<u32>,
+
+    /// Number of kvstores; etcd always has three members
+    #[arg(long, default_value_t = 3, conflicts_with = "url", value_name = "N", value_parser = clap::value_parser!(u8).range(2..=64))]
+    pub nodes: u8,
 
     /// Kinds of work, comma-separated: get, put, cas-create, cas-update, cas-hot, mix, batch, scan, lock; or all
     #[arg(long, default_value = "all", value_name = "KINDS")]

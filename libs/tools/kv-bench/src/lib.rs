@@ -237,7 +237,9 @@ async fn start(target: Target, args: &Args, data: &Path) -> anyhow::Result<Runni
     let data = &data.join(target.name());
     std::fs::create_dir_all(data)?;
     match target {
-        Target::Ours | Target::Secure | Target::OnEtcd => servers::ours(&programs(args)?, data, target).await,
+        Target::Ours | Target::Secure | Target::OnEtcd => {
+            servers::ours(&programs(args)?, data, target, args.nodes).await
+        }
         Target::Etcd => servers::etcd(data, args.etcd_leader_only).await,
         Target::Redis => servers::redis(data).await,
     }
@@ -280,6 +282,8 @@ fn circumstances(args: &Args) -> anyhow::Result<Circumstances> {
         return Ok(circumstances);
     }
     circumstances.fsync_us = Some(fsync_us(&args.dir)?);
+    let has_kvstores = args.targets.contains(&Target::Ours) || args.targets.contains(&Target::Secure);
+    circumstances.kvstores = has_kvstores.then_some(args.nodes);
     for target in &args.targets {
         let program = match target {
             Target::Ours | Target::Secure | Target::OnEtcd => programs(args)?.join("kvfront"),

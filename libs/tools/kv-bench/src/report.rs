@@ -19,7 +19,7 @@ use crate::worker::{Failures, Tally, no_latencies};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Target {
-    /// Three kvstores and one kvfront.
+    /// One kvfront on kvstores.
     Ours,
     /// The same with SECURE=1, and a stored key in each request.
     Secure,
@@ -272,6 +272,8 @@ pub struct Circumstances {
     pub warm_up_sec: f64,
     /// Whether clients of etcd use its leader only.
     pub etcd_leader_only: bool,
+    /// The number of kvstores, if the benchmark has started any.
+    pub kvstores: Option<u8>,
 }
 
 /// Everything that was measured.
@@ -341,10 +343,12 @@ impl Report {
             versions,
             window_sec,
             warm_up_sec,
+            kvstores,
             ..
         } = &self.circumstances;
         let rounds = self.series.iter().map(|series| series.rounds.len()).max().unwrap_or(0);
         let fsync = fsync_us.map_or_else(String::new, |us| format!(", fsync {us:.0} µs"));
+        let kvstores = kvstores.map_or_else(String::new, |count| format!("; {count} kvstores"));
         let versions: Vec<_> = versions
             .iter()
             .map(|(name, version)| format!("{name}: {version}"))
@@ -355,7 +359,7 @@ impl Report {
             format!("{label}; ")
         };
         format!(
-            "{label}{cpus} CPUs, Linux {kernel}{fsync}; {}\nmedians of {rounds} rounds of {window_sec} s after {warm_up_sec} s of warm-up; values of 256 bytes\n",
+            "{label}{cpus} CPUs, Linux {kernel}{fsync}; {}\nmedians of {rounds} rounds of {window_sec} s after {warm_up_sec} s of warm-up; values of 256 bytes{kvstores}\n",
             versions.join("; ")
         )
     }

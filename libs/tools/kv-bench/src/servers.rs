@@ -16,8 +16,8 @@ use crate::redis::Redis;
 use crate::report::Target;
 use crate::worker::timed;
 
-/// Nodes of our KV and of etcd.
-const NODES: usize = 3;
+/// Members of an etcd cluster.
+const ETCD_MEMBERS: usize = 3;
 /// The limit of etcd's database, in bytes. With the default of 2 GiB, long runs end in errors.
 const ETCD_QUOTA: &str = "--quota-backend-bytes=8589934592";
 /// kvfront's limit of operations under way. 256 clients with batches of 100 exceed the default.
@@ -76,8 +76,8 @@ async fn is_ready(system: &System) -> Result<(), OpError> {
     }
 }
 
-/// Starts a kvfront from the folder `programs`, on three kvstores or etcds. Their other settings come from the environment.
-pub(crate) async fn ours(programs: &Path, data: &Path, target: Target) -> anyhow::Result<Running> {
+/// Starts a kvfront from the folder `programs`, on `nodes` kvstores or on etcd. Their other settings come from the environment.
+pub(crate) async fn ours(programs: &Path, data: &Path, target: Target, nodes: u8) -> anyhow::Result<Running> {
     let is_secure = target == Target::Secure;
     let secret = is_secure.then(access::new_secret);
     let server = |name: &str, log: &str| {
@@ -98,7 +98,8 @@ pub(crate) async fn ours(programs: &Path, data: &Path, target: Target) -> anyhow
         (members, processes) = etcd_members(data)?;
         backends.push(format!("etcd://{}", members.join(",")));
     }
-    for node in processes.len()..NODES {
+    let kvstores = if target == Target::OnEtcd { 0 } else { nodes };
+    for node in 0..kvstores {
         let name = format!("kvstore-{node}");
         let (mut command, log) = server("kvstore", &name);
         command.arg("--db-file").arg(data.join(&name).with_extension("db"));
@@ -132,8 +133,8 @@ pub(crate) async fn etcd(data: &Path, leader_only: bool) -> anyhow::Result<Runni
 
 /// Starts three etcds, and returns their addresses.
 fn etcd_members(data: &Path) -> anyhow::Result<(Vec<String>, Vec<Process>)> {
-    let ports = free_ports(2 * NODES)?;
-    let (clients, peers) = ports.split_at(NODES);
+    let ports = free_ports(2 * ETCD_MEMBERS)?;
+    let (clients, peers) = ports.split_at(ETCD_MEMBERS);
     let url = |port: &u16| format!("http://127.0.0.1:{port}");
     let cluster: Vec<_> = peers
         .iter()

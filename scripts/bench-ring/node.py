@@ -1,0 +1,107 @@
+"""What many keys cost one kvstore. It is filled in steps, and after each step killed and started again."""
+
+import argparse
+import asyncio
+import random
+import statistics
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from cluster import Program
+from wire import Client
+
+BATCH_KEYS = 1_000
+WRITERS = 4
+READS = 2_000
+VALUE = "x" * 254
+MIB = 1 << 20
+
+
+def key_name(number: int) -> str:
+    return f"bench-{number:010}"
+
+
+async def fill(client: Client, numbers: range) -> None:
+    starts = iter(numbers[::BATCH_KEYS])
+
+    async def write() -> None:
+        for start in starts:
+            batch = range(start, min(start + BATCH_KEYS, numbers.stop))
+            ops = [{"op": "put", "key": key_name(number), "value": VALUE} for number in batch]
+            for result in (await client.expect("POST", "/kv/batch", {"ops": ops}))["results"]:
+                if result["status"] != 200:
+                    raise RuntimeError(f"a put failed: {result}")
+
+    await asyncio.gather(*(write() for _ in range(WRITERS)))
+
+
+async def median_get_ms(client: Client, keys: int) -> float:
+    times: list[float] = []
+    for number in random.Random(keys).choices(range(keys), k=READS):
+        began = time.monotonic()
+        item = await client.expect("GET", f"/kv/{key_name(number)}")
+        times.append(time.monotonic() - began)
+        # A kvstore's own API wraps each value.
+        if item["value"]["data"] != VALUE:
+            raise RuntimeError(f"a get returned {item}")
+    return 1000 * statistics.median(times)
+
+
+async def measure(folder: Path, programs: Path, steps: list[int]) -> None:
+    node = Program(programs / "kvstore", folder / "node.log", {"DB_FILE": str(folder / "node.db")})
+    print("| keys | puts/s | MiB in memory | after a restart | MiB on disk | s to open | get, p50 ms |")
+    print("|---|---|---|---|---|---|---|")
+    try:
+        await node.start()
+        for stored, keys in zip([0, *steps], steps, strict=False):
+            began = time.monotonic()
+            await fill(node.client, range(stored, keys))
+            puts_per_sec = (keys - stored) / (time.monotonic() - began)
+            filled_mib = node.resident_mib()
+            node.kill()
+            began = time.monotonic()
+            await node.start()
+            await node.client.expect("GET", f"/kv/{key_name(0)}")
+            open_sec = time.monotonic() - began
+            get_ms = await median_get_ms(node.client, keys)
+            disk_mib = sum(file.stat().st_size for file in folder.rglob("*") if file.is_file()) / MIB
+            print(
+                f"| {keys:,} | {puts_per_sec:,.0f} | {filled_mib:,.0f} | {node.resident_mib():,.0f} "
+                f"| {disk_mib:,.0f} | {open_sec:.1f} | {get_ms:.2f} |",
+                flush=True,
+            )
+    finally:
+        node.kill()
+
+
+def key_counts(text: str) -> list[int]:
+    parts = text.split(",")
+    if not all(part.isdecimal() and int(part) > 0 for part in parts):
+        raise argparse.ArgumentTypeError(f"got {text!r}; expected positive whole numbers, comma-separated")
+    return sorted({int(part) for part in parts})
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="scripts/bench node", description=__doc__)
+    parser.add_argument(
+        "--keys",
+        type=key_counts,
+        default="1000000,10000000",
+        help="keys after each step, comma-separated; a million take about 400 MB of disk [%(default)s]",
+    )
+    parser.add_argument("--bin-dir", type=Path, required=True, help="the folder of kvstore")
+    parser.add_argument("--dir", type=Path, help="where the data goes")
+    options = parser.parse_args()
+    try:
+        with tempfile.TemporaryDirectory(prefix="bench-node-", dir=options.dir) as folder:
+            asyncio.run(measure(Path(folder).resolve(), options.bin_dir, options.keys))
+    except (OSError, RuntimeError) as error:
+        print(f"FAILED: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
