@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import random
+import signal
 import statistics
 import sys
 import tempfile
@@ -50,8 +51,12 @@ async def median_get_ms(client: Client, keys: int) -> float:
 
 
 async def measure(folder: Path, programs: Path, steps: list[int]) -> None:
+    # Cancelling stops the kvstore and removes its data.
+    if task := asyncio.current_task():
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            asyncio.get_running_loop().add_signal_handler(number, task.cancel)
     node = Program(programs / "kvstore", folder / "node.log", {"DB_FILE": str(folder / "node.db")})
-    print("| keys | puts/s | MiB in memory | after a restart | MiB on disk | s to open | get, p50 ms |")
+    print("| keys | puts/s | MiB in memory | MiB after a restart | MiB on disk | s to open | get, p50 ms |")
     print("|---|---|---|---|---|---|---|")
     try:
         await node.start()
@@ -91,12 +96,19 @@ def main() -> int:
         default="1000000,10000000",
         help="keys after each step, comma-separated; a million take about 400 MB of disk [%(default)s]",
     )
-    parser.add_argument("--bin-dir", type=Path, required=True, help="the folder of kvstore")
-    parser.add_argument("--dir", type=Path, help="where the data goes")
+    parser.add_argument("--bin-dir", type=Path, required=True, help="the folder of kvstore [it is built]")
+    parser.add_argument("--dir", type=Path, required=True, help="where the data goes [target]")
     options = parser.parse_args()
+    if not (options.bin_dir / "kvstore").is_file():
+        parser.error(f"--bin-dir: there is no kvstore in {options.bin_dir.resolve()}")
+    if not options.dir.is_dir():
+        parser.error(f"--dir: {options.dir.resolve()} is not a folder")
     try:
         with tempfile.TemporaryDirectory(prefix="bench-node-", dir=options.dir) as folder:
             asyncio.run(measure(Path(folder).resolve(), options.bin_dir, options.keys))
+    except asyncio.CancelledError:
+        print("interrupted; nothing was kept", file=sys.stderr)
+        return 1
     except (OSError, RuntimeError) as error:
         print(f"FAILED: {error}", file=sys.stderr)
         return 1

@@ -1,6 +1,6 @@
 //! Settings of the KV benchmark.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::bail;
@@ -37,7 +37,7 @@ pub struct Args {
     #[arg(long, requires = "url", value_delimiter = ',', value_name = "PIDS")]
     pub pids: Vec<u32>,
 
-    /// Number of kvstores; etcd always has three members
+    /// Number of kvstores, 2 to 64; etcd always has three members
     #[arg(long, default_value_t = 3, conflicts_with = "url", value_name = "N", value_parser = clap::value_parser!(u8).range(2..=64))]
     pub nodes: u8,
 
@@ -126,6 +126,13 @@ impl Args {
         if let Some(keys) = self.keys.iter().find(|n| !(least..=MAX_KEYS).contains(*n)) {
             bail!("--keys: got {keys}; this work takes {least} to {MAX_KEYS}");
         }
+        // The files are written last, when an error would lose the figures.
+        for (flag, file) in [("json", &self.json), ("svg", &self.svg)] {
+            let folder = file.as_deref().and_then(Path::parent);
+            if let Some(folder) = folder.filter(|folder| !folder.as_os_str().is_empty() && !folder.is_dir()) {
+                bail!("--{flag}: {} is not a folder", folder.display());
+            }
+        }
         Ok(())
     }
 
@@ -183,11 +190,21 @@ mod tests {
             &["--rate=-1"],
             &["--rate", "nan"],
             &["--seconds", "0"],
+            &["--json", "/no/such/folder/figures.json"],
         ] {
             assert!(parse(bad).validate().is_err(), "{bad:?}");
         }
-        parse(&["--keys", "1", "--work", "get", "--clients", "1,32,256"])
-            .validate()
-            .unwrap();
+        parse(&[
+            "--keys",
+            "1",
+            "--work",
+            "get",
+            "--clients",
+            "1,32,256",
+            "--json",
+            "figures.json",
+        ])
+        .validate()
+        .unwrap();
     }
 }

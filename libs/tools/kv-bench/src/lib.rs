@@ -48,8 +48,8 @@ use self::servers::{Running, System};
 /// The number of syncs of which the median is reported.
 const FSYNCS: usize = 100;
 
-/// The command: measures until it is done, or until Ctrl-C or SIGTERM. It reports progress on standard error and prints
-/// the table.
+/// The command: measures until it is done, or until Ctrl-C, SIGTERM or SIGHUP. It reports progress on standard error and
+/// prints the table.
 ///
 /// # Errors
 /// Like [`run`]. Also if it was interrupted.
@@ -61,10 +61,12 @@ pub fn main(args: &Args) -> anyhow::Result<()> {
     let report = runtime.block_on(async {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
+        let mut hangup = signal(SignalKind::hangup())?;
         tokio::select! {
             report = run(args, &say_progress) => report,
             _ = interrupt.recv() => bail!("interrupted; nothing was kept"),
             _ = terminate.recv() => bail!("interrupted; nothing was kept"),
+            _ = hangup.recv() => bail!("interrupted; nothing was kept"),
         }
     })?;
     // A closed pipe is not an error, here and below.
