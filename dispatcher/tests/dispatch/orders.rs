@@ -136,6 +136,10 @@ async fn a_round_that_reaches_its_limit_of_assignments_asks_for_another() {
     let mut limited = rules();
     limited.max_assign_per_round = 2;
     let mut world = World::under(Policy::Optimal, 9, limited);
+    // Otherwise the third order would do better to wait for a busy drone.
+    for number in 1..=9 {
+        world.edit_drone(number, |drone| drone.pos = NEAR_A);
+    }
     let ids = [(); 3].map(|()| world.order(NEAR_A, NEAR_B, 1.0));
     let mut engine = world.another_engine();
     for (assigned, again) in [(2, true), (3, false)] {
