@@ -9,7 +9,8 @@
 //! jumps do not matter, and a restart resets the count.
 //!
 //! **Limits.** A drone that flies an order is lost after `DRONE_LOST_SEC`. Any other drone's record may change only at heartbeats, so it
-//! must also miss [`BEATS`] of them. It is never lost if its record has no heartbeats, as when a script wrote it.
+//! must also miss [`BEATS`] of them. It is never lost if its record has no heartbeats, as when a script wrote it. A drone that gets an
+//! order has `DRONE_LOST_SEC` from then on to report, unless it misses its heartbeats first: until then it was allowed to be quiet.
 
 use std::collections::HashMap;
 
@@ -44,12 +45,28 @@ struct Contact {
     was_lost: bool,
     /// The drone gave a sign of life since it was lost.
     is_back: bool,
+    /// When it became busy, on the clock of silence; `None` while it is not.
+    busy_at_sec: Option<f64>,
+    has_heartbeats: bool,
+}
+
+impl Contact {
+    /// Whether it got its order less than `limit_sec` ago, and would not be lost yet without that order.
+    fn is_starting(&self, clock_sec: f64, limit_sec: f64) -> bool {
+        let missed_beats = self.has_heartbeats && clock_sec - self.at_sec >= BEATS * HEARTBEAT_SEC;
+        !missed_beats && self.busy_at_sec.is_some_and(|since| clock_sec - since < limit_sec)
+    }
 }
 
 impl Silence {
     /// Takes note of a record that was read. The first sight of a drone is no sign of life.
     pub fn note(&mut self, drone: &Drone) {
         self.note_sign(&drone.id, Some(drone.sign()), drone.status == DroneStatus::Lost);
+        if let Some(heard) = self.heard.get_mut(&drone.id) {
+            let since = heard.busy_at_sec.unwrap_or(self.clock_sec);
+            heard.busy_at_sec = (drone.status == DroneStatus::Busy).then_some(since);
+            heard.has_heartbeats = drone.seen_at.is_some();
+        }
     }
 
     /// Takes note of an invalid record, which is no sign of life.
@@ -65,6 +82,8 @@ impl Silence {
                 is_new: false,
                 was_lost: is_lost,
                 is_back: false,
+                busy_at_sec: None,
+                has_heartbeats: false,
             };
             self.heard.insert(id.to_owned(), heard);
             return;
@@ -99,11 +118,13 @@ impl Silence {
         Some(self.heard.get(id).filter(|heard| heard.was_lost)?.sign?.pos)
     }
 
-    /// Whether the drone `id` has been silent for at least `limit_sec`.
+    /// Whether the drone `id` has been silent for at least `limit_sec`, and has had its time to start a new order.
     #[must_use]
     pub fn has_lasted(&self, id: &str, limit_sec: f64) -> bool {
         let heard = self.heard.get(id);
-        heard.is_some_and(|heard| !heard.is_new && self.clock_sec - heard.at_sec >= limit_sec)
+        heard.is_some_and(|heard| {
+            !heard.is_new && self.clock_sec - heard.at_sec >= limit_sec && !heard.is_starting(self.clock_sec, limit_sec)
+        })
     }
 
     /// The drones that are lost now, and those that are found again.
@@ -142,6 +163,8 @@ pub(crate) fn limit_sec(status: DroneStatus, has_heartbeats: bool, lost_sec: f64
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use domain::drone::{Drone, DroneStatus};
     use domain::geo::Point;
 
@@ -154,6 +177,7 @@ mod tests {
         silence: Silence,
         fleet: Vec<Drone>,
         now: f64,
+        lost_sec: f64,
     }
 
     impl Watched {
@@ -162,6 +186,7 @@ mod tests {
                 silence: Silence::default(),
                 fleet,
                 now: 1_000.0,
+                lost_sec: LOST_SEC,
             };
             watched.look();
             watched
@@ -173,7 +198,7 @@ mod tests {
             }
             let fleet = &self.fleet;
             self.silence
-                .looked(self.now, LOST_SEC, |id| fleet.iter().any(|drone| drone.id == id));
+                .looked(self.now, self.lost_sec, |id| fleet.iter().any(|drone| drone.id == id));
         }
 
         /// Lets `seconds` pass, with a scan every half second. The drones in `beating` send heartbeats.
@@ -189,7 +214,7 @@ mod tests {
         }
 
         fn planned(&self) -> Vec<(String, &'static str)> {
-            let plan = self.silence.plan(self.fleet.iter(), LOST_SEC);
+            let plan = self.silence.plan(self.fleet.iter(), self.lost_sec);
             plan.into_iter()
                 .map(|change| (change.drone_id, change.change.name()))
                 .collect()
@@ -229,6 +254,40 @@ mod tests {
         assert_eq!(watched.planned(), lose("drone-2"));
         watched.fleet[1].status = DroneStatus::Inactive;
         assert_eq!(watched.planned(), [], "who is parked may be silent");
+    }
+
+    /// `drone-2` stands silent for `stood_sec`, gets an order and stays silent. Returns how long after that it is lost.
+    fn lost_after_order(lost_sec: f64, stood_sec: f64, seen_at: Option<f64>) -> Duration {
+        let mut drones = fleet();
+        drones[1].seen_at = seen_at;
+        let mut watched = Watched::new(drones);
+        watched.lost_sec = lost_sec;
+        watched.pass(0.5 + stood_sec, &[0, 2]);
+        watched.fleet[1] = watched.fleet[1].take("e").unwrap();
+        watched.look();
+        let start = watched.now;
+        while watched.planned().is_empty() && watched.now - start < 100.0 {
+            watched.pass(0.5, &[0, 2]);
+        }
+        assert_eq!(watched.planned(), lose("drone-2"));
+        Duration::from_secs_f64(watched.now - start)
+    }
+
+    #[test]
+    fn an_order_does_not_make_the_time_since_the_last_heartbeat_too_long() {
+        assert_eq!(lost_after_order(3.0, 9.0, Some(1.0)), Duration::from_secs(3));
+        assert_eq!(
+            lost_after_order(LOST_SEC, 3_600.0, None),
+            Duration::from_secs(30),
+            "a script's drone"
+        );
+    }
+
+    #[test]
+    fn an_order_does_not_extend_the_time_of_a_drone_that_misses_its_heartbeats() {
+        assert_eq!(lost_after_order(3.0, 29.0, Some(1.0)), Duration::from_secs(1));
+        assert_eq!(lost_after_order(LOST_SEC, 20.0, Some(1.0)), Duration::from_secs(10));
+        assert_eq!(lost_after_order(60.0, 20.0, Some(1.0)), Duration::from_secs(40));
     }
 
     #[test]

@@ -92,6 +92,32 @@ async fn the_order_of_a_lost_drone_waits_again_or_fails_and_the_drone_comes_back
 }
 
 #[tokio::test]
+async fn a_drone_that_gets_an_order_between_two_heartbeats_is_not_lost() {
+    let rules = Rules {
+        drone_lost_sec: 3.0,
+        ..rules()
+    };
+    let mut world = World::new(4, rules);
+    // Silence counts only while another drone reports.
+    world.km_per_step = 0.01;
+    let other = world.order(NEAR_A, NEAR_B, 1.0);
+    in_flight(&mut world, &other).await;
+    world.until(5.0, |_| false).await;
+    let id = world.order(NEAR_B, NEAR_A, 1.0);
+    // The dispatcher runs several rounds before the fleet's next tick.
+    for _ in 0..5 {
+        world.clock.advance(0.2);
+        world.engine.round(Default::default()).await.unwrap();
+    }
+    assert!(world.status(&id).has_drone(), "{:?}", world.fleet());
+    let drone = world.drone(domain::drone::number_of(&world.delivery(&id).drone_id.unwrap()).unwrap());
+    assert!(world.now() - drone.seen_at.unwrap() > 3.0, "{drone:?}");
+    let is_any_lost = |world: &World| (1..=4).any(|number| is_lost(world, number));
+    assert!(!world.until(5.0, is_any_lost).await, "{:?}", world.fleet());
+    assert_eq!(world.status(&id), DeliveryStatus::InFlight);
+}
+
+#[tokio::test]
 async fn two_dispatchers_lose_a_drone_once() {
     let mut world = World::new(4, rules());
     world.km_per_step = 0.05;

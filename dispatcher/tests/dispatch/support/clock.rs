@@ -15,7 +15,7 @@ impl ManualClock {
         Self(AtomicU64::new(BEGIN_SEC * 1_000_000))
     }
 
-    pub(super) fn advance(&self, seconds: f64) {
+    pub(crate) fn advance(&self, seconds: f64) {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
