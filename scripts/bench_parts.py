@@ -28,6 +28,10 @@ http {{
 
 def start(programs, folder, name, command, environment=None):
     """A program that ends with the benchmark."""
+    # By default these signals end Python without any clean-up, and they do not reach a program in a session of its own.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) == signal.SIG_DFL:
+            signal.signal(number, lambda *_: sys.exit("interrupted"))
     log = programs.enter_context(open(os.path.join(folder, f"{name}.log"), "wb"))  # noqa: SIM115
     program = subprocess.Popen(
         command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=folder, env=os.environ | (environment or {}), start_new_session=True
