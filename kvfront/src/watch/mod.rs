@@ -102,12 +102,12 @@ impl Hub {
         };
         self.wanted.send_replace(());
         let (sink, events) = Sink::client(Arc::clone(&self.feeds().front.metrics));
+        self.feeds().front.metrics.watch_opened();
         tokio::spawn(Arc::clone(self).serve(prefix, position, sink, slot).boxed());
         Some(events)
     }
 
     async fn serve(self: Arc<Self>, prefix: Key, position: Option<Position>, sink: Sink, slot: OwnedSemaphorePermit) {
-        self.feeds().front.metrics.watch_opened();
         let position = match position {
             Some(position) => position,
             None => self.here_and_now(Awaited::All).await,
