@@ -16,7 +16,6 @@
 //! walks the tree and charges a budget before each operation.
 
 mod condition;
-mod duration;
 mod evaluate;
 mod json;
 mod language;
@@ -29,10 +28,10 @@ mod tests;
 mod values;
 
 pub use crate::condition::Condition;
-pub use crate::duration::{NoDuration, duration_ms};
 pub use crate::json::{Json, Number};
 pub use crate::outcome::{Evaluated, NoExpression, NoValue, Warning};
 pub use crate::path::Path;
 pub use crate::syntax::LENGTH_MAX;
 pub use crate::template::{Template, expression_end};
 pub use crate::values::{NOW, Values};
+pub use text::duration::{NoDuration, duration_ms};

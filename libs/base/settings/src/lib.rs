@@ -504,7 +504,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs an environment of its own"]
+    #[ignore = "another test runs it, in an environment of its own"]
     fn a_file_holds_the_secret() {
         assert_eq!(try_parse_from::<Config>(["test"]).unwrap().key, Some(true));
         let flag = try_parse_from::<Config>(["test", "--key", "no"]).unwrap();
@@ -512,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs an environment of its own"]
+    #[ignore = "another test runs it, in an environment of its own"]
     fn two_ways_are_refused() {
         let error = try_parse_from::<Config>(["test"]).unwrap_err().to_string();
         assert!(
@@ -522,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs an environment of its own"]
+    #[ignore = "another test runs it, in an environment of its own"]
     fn an_unreadable_file_is_named() {
         let error = try_parse_from::<Config>(["test"]).unwrap_err().to_string();
         assert!(
@@ -535,7 +535,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs an environment of its own"]
+    #[ignore = "another test runs it, in an environment of its own"]
     fn help_shows_no_secret() {
         let help = try_parse_from::<Config>(["test", "--help"]).unwrap_err().to_string();
         assert!(

@@ -9,13 +9,14 @@
 //!   in memory.
 //! - [`read_all`]: a whole file. [`plain`], [`decode`]: bytes in memory (request bodies). Plain UTF-8 is borrowed, not
 //!   copied.
-//! - [`time`]: dates, and the times in logs.
+//! - [`time`]: dates, and the times in logs. [`duration`]: lengths of time.
 //!
 //! Data that is not text is refused with a [`TextError`], which says what it is and how to save it instead. Bytes of an
 //! old Windows code page pass through [`reader`] and [`plain`] unchanged: the file does not say which code page it
 //! uses, but all of them include ASCII.
 
 mod decode;
+pub mod duration;
 mod error;
 mod hex;
 mod lines;

@@ -2,13 +2,13 @@
 
 use jiff::{SignedDuration, Timestamp};
 use minijinja::Value;
+use text::duration::TEXT_MAX;
 
 use super::budget::CALL;
 use super::compare::{parse_number, parse_time};
 use super::value::rounded;
 use super::warnings::show;
 use super::{Arguments, Evaluator, invalid};
-use crate::duration::TEXT_MAX;
 use crate::language::Operator;
 use crate::{NOW, NoDuration, NoValue, duration_ms};
 

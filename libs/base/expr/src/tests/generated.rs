@@ -74,6 +74,7 @@ fn runner(cases: u32) -> TestRunner {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn any_expression_ends_within_the_limits() {
     capped(|| {
         let deep = format!("{}1{}", "[".repeat(126), "]".repeat(126));

@@ -11,6 +11,7 @@ fn nested(open: &str, middle: &str, close: &str, count: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn deep_expressions_are_rejected_and_the_deepest_accepted_ones_run() {
     capped(|| {
         let values = data(&nested("[", "1.10", "]", 128));
@@ -56,6 +57,7 @@ fn deep_expressions_are_rejected_and_the_deepest_accepted_ones_run() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn expressions_that_amplify_fail() {
     capped(|| {
         let values = data("1.10");
@@ -156,6 +158,7 @@ fn expressions_that_amplify_fail() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn the_expressions_of_a_template_share_a_limit() {
     capped(|| {
         let expression = "${('a' * 5000000)|length}";
@@ -167,6 +170,7 @@ fn the_expressions_of_a_template_share_a_limit() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn deep_data_is_usable_or_fails_only_its_readers() {
     capped(|| {
         let text = nested(r#"{"a":["#, "1.10", "]}", 64);

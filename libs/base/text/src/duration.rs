@@ -3,7 +3,7 @@
 use jiff::{Span, SpanRelativeTo, Unit};
 
 /// Longest text of a duration, in bytes.
-pub(crate) const TEXT_MAX: usize = 128;
+pub const TEXT_MAX: usize = 128;
 
 /// Why a text is not a duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -26,7 +26,7 @@ pub fn duration_ms(text: &str) -> Result<f64, NoDuration> {
         return Err(NoDuration::Malformed);
     }
     // jiff reads neither a bare number nor a fraction of a day.
-    if let Some(ms) = text::time::duration_ms(text) {
+    if let Some(ms) = crate::time::duration_ms(text) {
         return Ok(ms);
     }
     let span: Span = text.trim().parse().map_err(|_| NoDuration::Malformed)?;
