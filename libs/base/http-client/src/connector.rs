@@ -38,6 +38,8 @@ pub(crate) enum Peers {
     Configured { tls: Tls, is_foreign: bool },
     /// Users. The program's certificate is not presented, and errors do not mention it.
     Restricted { rules: Arc<Rules>, tls: Arc<ClientConfig> },
+    /// The operator, and all requests go through this HTTP proxy.
+    Proxied(Uri),
 }
 
 impl Connector {
@@ -56,6 +58,13 @@ impl Connector {
                 let stream = stream.map_err(|error| io::Error::other(format!("{NO_HANDSHAKE}: {error}")))?;
                 Watched::new(stream, true)
             }
+            Peers::Proxied(proxy) => {
+                if proxy.scheme_str() != Some("http") || is_https {
+                    return Err(io::Error::other("a proxy and its target must both have an http:// URL"));
+                }
+                let socket = timeout(self.timeout, self.tcp(HttpConnector::new()).call(proxy.clone())).await?;
+                Watched::new(Stream::Plain(socket.map_err(io::Error::other)?.into_inner()), false)
+            }
             // The lookup and the handshake count against the timeout of the request.
             Peers::Restricted { rules, tls } => {
                 // Checked for each connection, so that a redirect is checked too.
@@ -73,7 +82,10 @@ impl Connector {
                 Watched::new(stream, false)
             }
         };
-        Ok(Socket(TokioIo::new(stream)))
+        Ok(Socket {
+            io: TokioIo::new(stream),
+            is_proxied: matches!(self.peers, Peers::Proxied(_)),
+        })
     }
 
     fn tcp<R>(&self, mut tcp: HttpConnector<R>) -> HttpConnector<R> {
@@ -120,30 +132,33 @@ impl Service<Uri> for Connector {
 }
 
 /// A stream with the traits that the pool asks for.
-pub(crate) struct Socket(TokioIo<Watched>);
+pub(crate) struct Socket {
+    io: TokioIo<Watched>,
+    is_proxied: bool,
+}
 
 impl Connection for Socket {
     fn connected(&self) -> Connected {
-        Connected::new()
+        Connected::new().proxy(self.is_proxied)
     }
 }
 
 impl Read for Socket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: ReadBufCursor<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buf)
+        Pin::new(&mut self.io).poll_read(cx, buf)
     }
 }
 
 impl Write for Socket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, buf)
+        Pin::new(&mut self.io).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
+        Pin::new(&mut self.io).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
+        Pin::new(&mut self.io).poll_shutdown(cx)
     }
 }

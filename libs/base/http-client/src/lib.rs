@@ -3,7 +3,7 @@
 //!
 //! - A program with a certificate speaks TLS to `http://` addresses too. So no address changes when TLS is turned on, and none can be
 //!   forgotten.
-//! - A request that may have arrived is never sent again. Proxies from the environment are not used.
+//! - A request that may have arrived is never sent again. Only [`Client::with_env_proxy`] uses a proxy.
 //! - Errors never contain the URL, which may hold a password or a lock's token.
 //!
 //! reqwest can neither use TLS for `http://` nor read certificates again. With ring as rustls's provider it also makes `reqwest::Client::new`
@@ -25,6 +25,7 @@ use http::header::InvalidHeaderValue;
 pub use http::{Method, StatusCode, header};
 use http_body_util::Full;
 use hyper_util::client::legacy;
+use hyper_util::client::proxy::matcher::Matcher;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 pub use tls::Tls;
 pub use url::Url;
@@ -106,6 +107,7 @@ impl Options {
 pub struct Client {
     pool: legacy::Client<Connector, Full<Bytes>>,
     authorization: Option<HeaderValue>,
+    proxy_authorization: Option<HeaderValue>,
     policy: Option<Arc<Rules>>,
     options: Options,
 }
@@ -138,6 +140,24 @@ impl Client {
         }
     }
 
+    /// For the one `http://` server at `url`, through the proxy that `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` select for it, if any.
+    /// It sends no key.
+    #[must_use]
+    pub fn with_env_proxy(url: &Url, options: Options) -> Self {
+        Self::with_proxy(&Matcher::from_env(), url, options)
+    }
+
+    fn with_proxy(proxies: &Matcher, url: &Url, options: Options) -> Self {
+        let origin = url.origin().ascii_serialization().parse().ok();
+        match origin.and_then(|origin| proxies.intercept(&origin)) {
+            Some(proxy) => Self {
+                proxy_authorization: proxy.basic_auth().cloned(),
+                ..Self::for_peers(Peers::Proxied(proxy.uri().clone()), IDLE_TIMEOUT, options)
+            },
+            None => Self::new(&Credentials::default(), options),
+        }
+    }
+
     fn for_peers(peers: Peers, idle_timeout: Duration, options: Options) -> Self {
         let pool = legacy::Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
@@ -150,8 +170,32 @@ impl Client {
         Self {
             pool,
             authorization: None,
+            proxy_authorization: None,
             policy: None,
             options,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_proxy_gets_the_whole_url_and_its_password_unless_the_host_is_exempt() {
+        let echo = async |uri: http::Uri, headers: http::HeaderMap| {
+            let password = headers.get(header::PROXY_AUTHORIZATION);
+            format!("{uri} {}", password.map_or("-", |value| value.to_str().unwrap()))
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(echo)).into_future());
+        let url = Url::parse(&format!("http://{addr}/spans")).unwrap();
+        let options = Options::new(Duration::from_secs(60), Duration::from_secs(60));
+        for (exempt, expected) in [("", format!("{url} Basic YTpi")), ("127.0.0.1", "/spans -".to_owned())] {
+            let proxies = Matcher::builder().http(format!("http://a:b@{addr}")).no(exempt).build();
+            let response = Client::with_proxy(&proxies, &url, options).get(&url).send().await;
+            assert_eq!(response.unwrap().bytes().await.unwrap(), expected.as_bytes());
         }
     }
 }

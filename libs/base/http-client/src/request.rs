@@ -7,7 +7,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION, PROXY_AUTHORIZATION};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -145,6 +145,12 @@ impl<'a> Request<'a> {
             *request.uri_mut() = without_user.try_into().map_err(invalid)?;
             *request.method_mut() = self.method.clone();
             *request.headers_mut() = self.headers.clone();
+            if let Some(value) = &self.client.proxy_authorization {
+                request
+                    .headers_mut()
+                    .entry(PROXY_AUTHORIZATION)
+                    .or_insert_with(|| value.clone());
+            }
             let answer = self.client.pool.request(request).await.map_err(|error| {
                 let cause = with_causes(std::error::Error::source(&error).unwrap_or(&error));
                 if let Some(forbidden) = behind::<Error>(&error) {

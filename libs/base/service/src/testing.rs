@@ -58,7 +58,10 @@ impl Process {
         });
         let url = line.split_whitespace().last().unwrap_or_default().to_owned();
         let ready = format!("{url}/ready");
-        let client = reqwest::Client::builder().no_proxy().build().expect("a client");
+        let client = http_client::Client::new(
+            &http_client::Credentials::default(),
+            http_client::Options::new(DEADLINE, DEADLINE),
+        );
         eventually(&line, async || {
             let answer = client.get(&ready).send().await.ok()?;
             answer.status().is_success().then_some(())

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::response::{IntoResponse, Response};
+use futures_util::future::BoxFuture;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, StatusCode};
@@ -44,17 +45,23 @@ impl<T: DeserializeOwned> Json<T> {
         check: impl FnOnce(&T, &[u8], &Warnings) -> Result<(), ApiError>,
     ) -> Result<Self, ApiError> {
         let (packed, warnings) = (packed(request.headers()), Warnings::of(request.extensions()));
-        let bytes = Bytes::from_request(request, &()).await;
-        let bytes = bytes.map_err(|rejection| match rejection.status() {
-            StatusCode::PAYLOAD_TOO_LARGE => ApiError::too_large("the request body is larger than this server takes"),
-            status => ApiError::new(status, rejection.body_text()),
-        })?;
+        let bytes = read_body(request).await?;
         // Compressed bodies are rejected, because they could be far larger than the server's limits once unpacked.
         let text = body_text(packed, &bytes, 0)?;
         let value = parse_json(&text, &warnings)?;
         check(&value, &text, &warnings)?;
         Ok(Self(value))
     }
+}
+
+fn read_body(request: Request) -> BoxFuture<'static, Result<Bytes, ApiError>> {
+    Box::pin(async {
+        let bytes = Bytes::from_request(request, &()).await;
+        bytes.map_err(|rejection| match rejection.status() {
+            StatusCode::PAYLOAD_TOO_LARGE => ApiError::too_large("the request body is larger than this server takes"),
+            status => ApiError::new(status, rejection.body_text()),
+        })
+    })
 }
 
 /// How a body is compressed, according to its `Content-Encoding`.
@@ -118,7 +125,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
-fn parse_json<T: DeserializeOwned>(bytes: &[u8], warnings: &Warnings) -> Result<T, ApiError> {
+fn expect_object(bytes: &[u8]) -> Result<(), ApiError> {
     if bytes.is_empty() {
         return Err(ApiError::malformed(
             "the request body is empty; a JSON object is expected",
@@ -131,22 +138,29 @@ fn parse_json<T: DeserializeOwned>(bytes: &[u8], warnings: &Warnings) -> Result<
             Err(error) => not_json(bytes, &error),
         });
     }
+    Ok(())
+}
+
+fn parse_json<T: DeserializeOwned>(bytes: &[u8], warnings: &Warnings) -> Result<T, ApiError> {
+    expect_object(bytes)?;
     if let Ok(value) = warnings.parse("", bytes) {
         return Ok(value);
     }
     // Parses again to find the path of the error. Doing so in every request would double the cost.
     let mut reader = serde_json::Deserializer::from_slice(bytes);
-    let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
-        let path = error.path().to_string();
-        let inner = error.into_inner();
-        match inner.classify() {
-            serde_json::error::Category::Data if path == "." => ApiError::invalid(inner.to_string()),
-            serde_json::error::Category::Data => ApiError::invalid(format!("{path}: {inner}")).with_field(path),
-            _ => not_json(bytes, &inner),
-        }
-    })?;
+    let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| rejection(bytes, error))?;
     reader.end().map_err(|error| not_json(bytes, &error))?;
     Ok(value)
+}
+
+fn rejection(bytes: &[u8], error: serde_path_to_error::Error<serde_json::Error>) -> ApiError {
+    let path = error.path().to_string();
+    let inner = error.into_inner();
+    match inner.classify() {
+        serde_json::error::Category::Data if path == "." => ApiError::invalid(inner.to_string()),
+        serde_json::error::Category::Data => ApiError::invalid(format!("{path}: {inner}")).with_field(path),
+        _ => not_json(bytes, &inner),
+    }
 }
 
 /// A 400 for a body that is not JSON or not text.

@@ -359,7 +359,8 @@ mod tests {
             header_timeout: Duration::from_millis(200),
             ..Limits::default()
         };
-        let addr = served(limits, &shutdown).await;
+        let impatient = served(limits, &shutdown).await;
+        let patient = served(Limits::default(), &shutdown).await;
         let many = "x: y\r\n".repeat(101);
         let good = "GET /first HTTP/1.1\r\nhost: x\r\n\r\n";
         for (request, status) in [
@@ -375,6 +376,7 @@ mod tests {
             ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_owned(), 505),
             (format!("{good}GET / HTTP/1.1\r\nbad header\r\n\r\n"), 400),
         ] {
+            let addr = if status == 408 { impatient } else { patient };
             let answer = raw(addr, request.as_bytes()).await;
             let shown = &request[..request.len().min(60)];
             let (head, body) = answer
@@ -392,7 +394,7 @@ mod tests {
                 "{body}"
             );
         }
-        assert_eq!(raw(addr, b"").await, "", "an idle connection ends without a word");
+        assert_eq!(raw(impatient, b"").await, "", "an idle connection ends without a word");
         shutdown.stop();
     }
 

@@ -7,7 +7,7 @@ use http::Method;
 use serde::Serialize;
 
 use super::route::spec::Entry;
-use super::route::{Route, undescribed};
+use super::route::{Boxed, Route, undescribed};
 use crate::auth::{Right, Role};
 
 /// Routes with their rights. [`super::Server`] serves them.
@@ -67,27 +67,42 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
 
     /// Adds a route for `GET` and `HEAD`. Like those of the next three methods, it has no description.
     pub fn get<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(undescribed(Method::GET, path, right, routing::get(handler)))
+        self.add(undescribed(Method::GET, path, right, routing::get(Boxed::new(handler))))
     }
 
     /// Adds a route for `POST`.
     pub fn post<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(undescribed(Method::POST, path, right, routing::post(handler)))
+        self.add(undescribed(
+            Method::POST,
+            path,
+            right,
+            routing::post(Boxed::new(handler)),
+        ))
     }
 
     /// Adds a route for `PUT`.
     pub fn put<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(undescribed(Method::PUT, path, right, routing::put(handler)))
+        self.add(undescribed(Method::PUT, path, right, routing::put(Boxed::new(handler))))
     }
 
     /// Adds a route for `PATCH`.
     pub fn patch<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(undescribed(Method::PATCH, path, right, routing::patch(handler)))
+        self.add(undescribed(
+            Method::PATCH,
+            path,
+            right,
+            routing::patch(Boxed::new(handler)),
+        ))
     }
 
     /// Adds a route for `DELETE`.
     pub fn delete<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(undescribed(Method::DELETE, path, right, routing::delete(handler)))
+        self.add(undescribed(
+            Method::DELETE,
+            path,
+            right,
+            routing::delete(Boxed::new(handler)),
+        ))
     }
 
     fn add(mut self, Route { entry, handler }: Route<S>) -> Self {

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use http_client::{Client, Options, StatusCode, Url, header};
 use prometheus_client::metrics::counter::Counter;
-use reqwest::{Client, StatusCode, Url};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::time::{Instant, timeout, timeout_at};
 pub use trace::Tracer;
@@ -80,7 +80,7 @@ pub struct TraceArgs {
 #[derive(Debug)]
 struct Target {
     url: Url,
-    headers: reqwest::header::HeaderMap,
+    headers: header::HeaderMap,
 }
 
 impl TraceArgs {
@@ -108,11 +108,7 @@ impl TraceArgs {
             resource: encode::resource(name.unwrap_or(service), service),
             // It has its own timeouts. Unlike for the KV, a proxy set in the environment is used, because a collector
             // may be behind one.
-            client: Client::builder()
-                .timeout(SEND_TIMEOUT)
-                .redirect(reqwest::redirect::Policy::none())
-                .build()
-                .map_err(|error| SettingError::new(ENDPOINT, "no HTTP client for it", error))?,
+            client: Client::with_env_proxy(&target.url, Options::new(SEND_TIMEOUT, SEND_TIMEOUT)),
             target,
             counts: counts.clone(),
             failing: false,
@@ -161,15 +157,15 @@ const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT (--otel-exporter-otlp-endpoi
 const HEADERS: &str = "OTEL_EXPORTER_OTLP_HEADERS (--otel-exporter-otlp-headers)";
 
 /// Parses `name=value,name=value` with percent-encoded values (like W3C Baggage, without properties).
-fn headers(text: &str) -> Result<reqwest::header::HeaderMap, SettingError> {
-    let mut headers = reqwest::header::HeaderMap::new();
+fn headers(text: &str) -> Result<header::HeaderMap, SettingError> {
+    let mut headers = header::HeaderMap::new();
     for (number, pair) in (1..).zip(text.split(',')).filter(|(_, pair)| !pair.trim().is_empty()) {
         // Values are often secrets, so they are not repeated.
         let refused = || SettingError::new(HEADERS, format!("no header in place {number}"), "NAME=VALUE,NAME=VALUE");
         let (name, value) = pair.split_once('=').ok_or_else(refused)?;
-        let name = reqwest::header::HeaderName::try_from(name.trim()).map_err(|_| refused())?;
+        let name = header::HeaderName::try_from(name.trim()).map_err(|_| refused())?;
         let value = percent_encoding::percent_decode_str(value.trim()).collect::<Vec<u8>>();
-        let mut value = reqwest::header::HeaderValue::from_bytes(&value).map_err(|_| refused())?;
+        let mut value = header::HeaderValue::from_bytes(&value).map_err(|_| refused())?;
         value.set_sensitive(true);
         headers.append(name, value);
     }
@@ -301,23 +297,17 @@ impl Exporter {
     async fn send(&self, body: bytes::Bytes) -> SendOutcome {
         let request = self
             .client
-            .post(self.target.url.clone())
+            .post(&self.target.url)
             .headers(self.target.headers.clone())
-            .header(reqwest::header::CONTENT_TYPE, "application/json")
+            .header(header::CONTENT_TYPE, "application/json")
             .body(body);
-        let mut answer = match request.send().await {
+        let answer = match request.send().await {
             Ok(answer) => answer,
-            Err(error) => return SendOutcome::Again(error.without_url().to_string(), None),
+            Err(error) => return SendOutcome::Again(error.to_string(), None),
         };
         let status = answer.status();
         if status.is_success() {
-            let mut text = Vec::new();
-            while let Ok(Some(piece)) = answer.chunk().await {
-                text.extend_from_slice(&piece);
-                if text.len() > ANSWER_MAX_BYTES {
-                    break;
-                }
-            }
+            let text = answer.beginning(ANSWER_MAX_BYTES).await.unwrap_or_default();
             return encode::refused(&text).map_or(SendOutcome::Taken, |(count, why)| SendOutcome::Partly(count, why));
         }
         let why = format!("answered {status}");
@@ -331,7 +321,7 @@ impl Exporter {
         if !may_pass.contains(&status) {
             return SendOutcome::Refused(why);
         }
-        let asked = answer.headers().get(reqwest::header::RETRY_AFTER);
+        let asked = answer.headers().get(header::RETRY_AFTER);
         let asked = asked.and_then(|value| value.to_str().ok()?.trim().parse().ok());
         SendOutcome::Again(why, asked.map(Duration::from_secs))
     }

@@ -3,11 +3,13 @@
 //! The schemas of body, parameters and response follow from the handler's signature, through [`Input`] and [`Output`].
 //! The methods of [`Route`] add the rest. [`Routes::group`](super::Routes::group) puts routes into a server's table.
 
+mod boxed;
 mod builder;
 pub(super) mod common;
 mod signature;
 pub(super) mod spec;
 
+pub(super) use boxed::Boxed;
 pub use builder::Route;
 pub use common::{document, health, metrics, ready};
 pub(super) use signature::undescribed;

@@ -9,6 +9,7 @@ use http::{HeaderMap, Method, StatusCode, Uri};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::boxed::Boxed;
 use super::builder::Route;
 use super::spec::{Entry, Spec};
 use crate::auth::{Principal, Right};
@@ -62,7 +63,7 @@ macro_rules! methods {
             H: Handler<T, S> + Signature<T>,
             S: Clone + Send + Sync + 'static,
         {
-            H::describe(undescribed(Method::$method, path, right, routing::$name(handler)))
+            H::describe(undescribed(Method::$method, path, right, routing::$name(Boxed::new(handler))))
         }
     )*};
 }
