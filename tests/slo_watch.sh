@@ -4,14 +4,16 @@
 #
 #   tests/slo_watch.sh                               follows `docker compose logs -f lb` until Ctrl-C
 #   docker compose logs lb | tests/slo_watch.sh -    reads standard input (prefixes such as `lb_1  | ` are fine)
+#   tests/slo_watch.sh access.log.1.gz access.log    reads files
 #
 #   --interval SEC          length of an interval [10]
-#   --duration SEC          stop following after so long [0 = never]
+#   --duration SEC          stop after so long; with --assert, the log must last that long [0 = never]
+#   --live                  with --assert, the input must not end before Ctrl-C
 #   --path REGEX            only requests whose path matches, e.g. '^/deliveries'
-#   --assert                exit 1 when the whole run is over a threshold or saw too few requests
+#   --assert                exit 1 when the whole run is over a threshold or saw too little to tell
 #   --max-error-percent N   threshold of errors, which are answers of 500 and above, or none (499) [1]
-#   --max-p95-ms N          threshold of the 95th percentile [300]
-#   --max-p99-ms N          threshold of the 99th percentile [1000]
+#   --max-p95-ms N          threshold of the 95th percentile, or off [300]
+#   --max-p99-ms N          threshold of the 99th percentile, or off [1000]
 #   --min-requests N        fewer requests prove nothing [1]
 #   --url URL               take the thresholds from GET /slo of this lb
 #   --json                  an object per interval, and one of the whole run
@@ -21,46 +23,55 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")/.." && pwd)
 
-can() { "$@" slo-watch --help </dev/null >/dev/null 2>&1; } # an older program does not know it
-
-built() { # the programs that cargo has built here, newest first
-  local target=${CARGO_TARGET_DIR:-$here/target}
-  ls -t "$target"/{release,debug}/dronedispatch 2>/dev/null || true
-}
+# A program from before --live takes a log that breaks off for a success.
+can() { [[ $("$@" slo-watch --help </dev/null 2>/dev/null) == *--live* ]]; }
 
 if [ -n "${DRONEDISPATCH:-}" ]; then exec "$DRONEDISPATCH" slo-watch "$@"; fi
-mapfile -t programs < <(built; command -v dronedispatch || true) # no loop of `read`: the log is on standard input
-for program in ${programs[@]+"${programs[@]}"}; do
+target=${CARGO_TARGET_DIR:-$here/target}
+built=("$target/release/dronedispatch" "$target/debug/dronedispatch")
+if [ "${built[1]}" -nt "${built[0]}" ]; then built=("${built[1]}" "${built[0]}"); fi
+for program in "${built[@]}" dronedispatch; do
   if can "$program"; then exec "$program" slo-watch "$@"; fi
 done
 
 image=${IMAGE:-dronedispatch:latest}
 if docker image inspect "$image" >/dev/null 2>&1 && can docker run --rm "$image" dronedispatch; then
-  inside=(docker run --rm -i "$image" dronedispatch slo-watch)
-  for word in "$@"; do
-    case $word in - | -h | --help) exec "${inside[@]}" "$@" ;; esac
-  done
-  # Inside there is no Compose: the log goes in from here. `--duration` means the following, so it is dealt with here too.
-  duration=0 rest=()
+  run=(docker run --rm -i --user "$(id -u):$(id -g)") inside=("$image" dronedispatch slo-watch) follows=1 live=--live
   while [ $# -gt 0 ]; do
-    case $1 in
-      --duration) duration=${2:?--duration needs seconds}; shift ;;
-      --duration=*) duration=${1#*=} ;;
-      *) rest+=("$1") ;;
-    esac
+    word=$1
     shift
+    case $word in
+      - | -h | --help) follows=0 ;;
+      --live) live= ;;
+      --assert | --json | --*=* | --) ;;
+      -*) if [ $# -gt 0 ]; then inside+=("$word") && word=$1 && shift; fi ;; # with its value
+      *)
+        [ -f "$word" ] || { echo "slo_watch: FILE: got '$word'; expected a regular file, or - for a pipe" >&2 && exit 2; }
+        [[ $word == /* ]] || word=$PWD/$word
+        mounted=/logs/$#/${word##*/}
+        run+=(--mount "type=bind,readonly,\"source=$word\",\"target=$mounted\"")
+        word=$mounted follows=0 ;;
+    esac
+    inside+=("$word")
   done
+  if [ $follows = 0 ]; then exec "${run[@]}" "${inside[@]}"; fi
+
+  # Inside there is no Compose, so the log goes in from here. A pipeline would wait for Compose after --duration.
   compose=(docker compose)
   docker compose version >/dev/null 2>&1 || compose=(docker-compose)
+  folder=$(mktemp -d "${TMPDIR:-/tmp}/slo_watch.XXXXXX")
+  mkfifo "$folder/log"
+  "${compose[@]}" logs --no-color -f --tail=0 lb >"$folder/log" &
+  trap 'kill $! 2>/dev/null || true; rm -r "$folder"' EXIT
   trap : INT # Ctrl-C ends the reading; the summary still comes
-  { timeout "$duration" "${compose[@]}" logs --no-color -f --tail=0 lb || true; } | "${inside[@]}" - ${rest[@]+"${rest[@]}"}
+  "${run[@]}" "${inside[@]}" ${live:+"$live"} - <"$folder/log"
   exit
 fi
 
 if ! command -v cargo >/dev/null; then
-  echo "slo_watch: there is neither a program dronedispatch (set DRONEDISPATCH), nor the image $image, nor cargo to build it" >&2
+  echo "slo_watch: there is neither a program dronedispatch (set DRONEDISPATCH), nor a current image $image, nor cargo to build it" >&2
   exit 2
 fi
 echo "slo_watch: building dronedispatch, once; this takes some minutes" >&2
 cargo build --quiet --release --locked --manifest-path "$here/Cargo.toml" -p dronedispatch >&2
-exec "${CARGO_TARGET_DIR:-$here/target}/release/dronedispatch" slo-watch "$@"
+exec "$target/release/dronedispatch" slo-watch "$@"

@@ -4,7 +4,7 @@
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::Args as ClapArgs;
 use serde::Serialize;
 use service::Shutdown;
@@ -14,7 +14,7 @@ use slo::spec::Of;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::gateway::Gateway;
-use crate::pieces::{Pieces, Source, open};
+use crate::pieces::{Source, is_ctrl_c, open};
 use crate::{ended, run, screen};
 
 /// Exit code when a threshold is missed.
@@ -32,15 +32,23 @@ const TIME_MAX_SEC: f64 = 315_360_000.0;
 /// limit (429) are counted on their own, not as errors.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
-    /// - reads standard input; else `docker compose logs -f lb` is followed from now on, until Ctrl-C
-    #[arg(value_name = "-", value_parser = ["-"])]
+    /// The access log: a file, or - for standard input; without it `docker compose logs -f lb` is followed from now on, until Ctrl-C
+    #[arg(value_name = "FILE")]
     pub input: Option<String>,
+
+    /// Further files, such as rotated ones; all count as one run
+    #[arg(value_name = "MORE")]
+    pub more: Vec<String>,
+
+    /// The input is the log of a running lb: with --assert, it must not end before Ctrl-C
+    #[arg(long)]
+    pub live: bool,
 
     /// Length of an interval, seconds
     #[arg(long, default_value = "10", value_parser = number, value_name = "SEC")]
     pub interval: f64,
 
-    /// Stop following after so many seconds; 0 = never
+    /// Stop after so many seconds; 0 = never. With --assert, the log must last that long
     #[arg(long, default_value = "0", value_parser = number, value_name = "SEC")]
     pub duration: f64,
 
@@ -48,7 +56,7 @@ pub struct Args {
     #[arg(long, value_parser = pattern, value_name = "REGEX")]
     pub path: Option<regex::bytes::Regex>,
 
-    /// Exit with 1 when the whole run is over a threshold or saw too few requests
+    /// Exit with 1 when the whole run is over a threshold or saw too little to tell
     #[arg(long)]
     pub assert: bool,
 
@@ -56,12 +64,12 @@ pub struct Args {
     #[arg(long, default_value = "1", value_parser = number, value_name = "N")]
     pub max_error_percent: f64,
 
-    /// Threshold of the 95th percentile, milliseconds
-    #[arg(long, default_value = "300", value_parser = number, value_name = "N")]
+    /// Threshold of the 95th percentile, milliseconds, or off
+    #[arg(long, default_value = "300", value_parser = number_or_off, value_name = "N")]
     pub max_p95_ms: f64,
 
-    /// Threshold of the 99th percentile, milliseconds
-    #[arg(long, default_value = "1000", value_parser = number, value_name = "N")]
+    /// Threshold of the 99th percentile, milliseconds, or off
+    #[arg(long, default_value = "1000", value_parser = number_or_off, value_name = "N")]
     pub max_p99_ms: f64,
 
     /// Fewer requests prove nothing
@@ -100,28 +108,22 @@ pub fn main(args: &Args) -> ExitCode {
 
 async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let thresholds = args.thresholds().await?;
-    let is_input = args.input.is_some();
-    let source = if is_input {
-        Source::Input
-    } else {
-        Source::Compose { from_now: true }
-    };
-    let pieces = open(&source, true)?;
     let filter = args
         .path
         .clone()
         .map(|pattern| -> PathFilter { Box::new(move |path| pattern.is_match(path)) });
     let mut intervals = Intervals::new(filter);
-    if !args.json {
-        screen::print(&format!("{}\n", Intervals::header()))?;
-    }
-    let duration = Some(args.duration).filter(|sec| *sec > 0.0 && !is_input);
-    count(args, &mut intervals, pieces, duration, &shutdown).await?;
-    intervals.finish();
+    let mut unseen = Vec::new();
+    count(args, &mut intervals, &mut unseen, &shutdown).await?;
     if let Some(reason) = intervals.unreadable() {
         screen::complain(&format!("slo-watch: {reason}"));
     }
-    let missed = args.assert.then(|| intervals.misses(&thresholds));
+    if !args.assert {
+        for what in &unseen {
+            screen::complain(&format!("slo-watch: {what}"));
+        }
+    }
+    let missed = args.assert.then(|| [unseen, intervals.misses(&thresholds)].concat());
     let code = if missed.as_ref().is_some_and(|missed| !missed.is_empty()) {
         MISSED
     } else {
@@ -154,35 +156,91 @@ fn as_text(intervals: &Intervals, missed: Option<&[String]>) -> String {
     text
 }
 
-/// Counts until the log ends, Ctrl-C, or the end of the duration.
+/// Counts until the logs end, Ctrl-C, or the end of the duration. Adds to `unseen` what it should have read but did not.
 async fn count(
     args: &Args,
     intervals: &mut Intervals,
-    mut pieces: Pieces,
-    duration_sec: Option<f64>,
+    unseen: &mut Vec<String>,
     shutdown: &Shutdown,
 ) -> anyhow::Result<()> {
+    let (mut name, mut more) = (args.input.as_deref(), args.more.iter());
+    let source = |name: Option<&str>| match name {
+        None => Source::Compose { from_now: true },
+        Some(_) => Source::of(name),
+    };
+    let (is_compose, has_duration) = (name.is_none(), args.duration > 0.0);
+    let mut pieces = open(&source(name), is_compose)?;
+    if !args.json {
+        // A closed pipe must not end the run with success: the exit code is the verdict.
+        let _ = screen::print(&format!("{}\n", Intervals::header()));
+    }
     let mut ticks = interval(Duration::from_secs_f64(args.interval.max(INTERVAL_MIN_SEC)));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks.tick().await; // the first comes at once
-    let end = Instant::now() + Duration::from_secs_f64(duration_sec.unwrap_or(TIME_MAX_SEC));
+    let start = Instant::now();
+    let end = start + Duration::from_secs_f64(if has_duration { args.duration } else { TIME_MAX_SEC });
+    let early = |what: &str| {
+        let expected = if has_duration {
+            format!(", expected {} s", args.duration)
+        } else {
+            String::new()
+        };
+        format!("{what} after {:.1} s{expected}", start.elapsed().as_secs_f64())
+    };
     loop {
-        tokio::select! {
-            piece = pieces.recv() => match piece {
-                Some(piece) => intervals.feed(&piece.context("the log cannot be read")?),
-                None => return Ok(()),
-            },
+        let piece = tokio::select! {
+            piece = pieces.recv() => piece,
             _ = ticks.tick() => {
                 let row = intervals.tick(&local_time());
                 let row = if args.json { serde_json::to_string(&row)? } else { row.to_string() };
                 if screen::print(&format!("{row}\n")).is_err() {
-                    return Ok(());
+                    unseen.extend(args.assert.then(|| early("the output was closed")));
+                    break;
+                }
+                continue;
+            }
+            () = sleep_until(end) => break,
+            () = shutdown.stopped() => {
+                unseen.extend(has_duration.then(|| early("the run was stopped")));
+                break;
+            }
+        };
+        let shown = name.filter(|name| *name != "-").unwrap_or("the log");
+        let piece = piece.transpose().with_context(|| format!("{shown} cannot be read"))?;
+        match &piece {
+            Some(piece) if !piece.is_empty() => {
+                intervals.feed(piece);
+                continue;
+            }
+            Some(_) => {}
+            None => {
+                intervals.finish();
+                if !args.more.is_empty() {
+                    unseen.extend(intervals.unreadable().map(|reason| format!("{shown}: {reason}")));
+                    intervals.begin_file();
+                }
+                if let Some(next) = more.next() {
+                    name = Some(next.as_str());
+                    pieces = open(&source(name), false)?;
+                    continue;
                 }
             }
-            () = sleep_until(end) => return Ok(()),
-            () = shutdown.stopped() => return Ok(()),
+        }
+        // Even if lb comes back, the requests that failed meanwhile are in no log.
+        let broke_off = early("the log broke off");
+        if unseen.is_empty() && (has_duration || ((is_compose || args.live) && !is_ctrl_c(shutdown).await)) {
+            unseen.push(broke_off);
+        }
+        if piece.is_none() {
+            return Ok(());
         }
     }
+    let unread = name
+        .filter(|name| *name != "-" && !args.live)
+        .into_iter()
+        .chain(more.map(String::as_str));
+    unseen.extend(unread.map(|name| format!("{name} was not read to its end")));
+    Ok(())
 }
 
 impl Args {
@@ -199,14 +257,21 @@ impl Args {
         // Only what the installation promises is asserted.
         thresholds.max_error_percent = 100.0;
         (thresholds.max_p95_ms, thresholds.max_p99_ms) = (f64::INFINITY, f64::INFINITY);
+        let mut has_any = false;
         for objective in objectives.iter().filter(|objective| objective.of == Of::Requests) {
-            if !thresholds.adopt(objective) {
+            if thresholds.tighten(objective) {
+                has_any = true;
+            } else {
                 let name = &objective.name;
                 screen::complain(&format!(
                     "slo-watch: no threshold fits {name:?}; `dronedispatch slo` checks it"
                 ));
             }
         }
+        ensure!(
+            has_any || !self.assert,
+            "--url: no objective fits a threshold, so --assert would check nothing; use `dronedispatch slo`"
+        );
         Ok(thresholds)
     }
 }
@@ -230,6 +295,11 @@ fn number(text: &str) -> Result<f64, String> {
         && text.starts_with(|c: char| c.is_ascii_digit());
     let parsed = text.parse::<f64>().ok().filter(|n| is_plain && *n <= TIME_MAX_SEC);
     parsed.ok_or_else(|| format!("expected a number, got '{text}'"))
+}
+
+/// Value parser: a number, or `off` for no limit.
+fn number_or_off(text: &str) -> Result<f64, String> {
+    if text == "off" { Ok(f64::INFINITY) } else { number(text) }
 }
 
 /// Value parser: a regular expression over bytes.

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::histogram::Histogram;
-use crate::line::{Line, Request};
+use crate::line::{Line, Request, Tenths, is_damaged};
 use crate::log::{Log, Unreadable};
 use crate::spec::{Objective, Of};
 
@@ -38,6 +38,21 @@ impl Thresholds {
             (Some(max_ms), 10_000) => self.max_p99_ms = max_ms,
             _ => return false,
         }
+        true
+    }
+
+    /// Like [`Self::adopt`], but keeps thresholds that are stricter. An error is bad for every objective, so one about
+    /// latency limits errors too.
+    pub fn tighten(&mut self, objective: &Objective) -> bool {
+        let before = *self;
+        if !self.adopt(objective) {
+            return false;
+        }
+        self.max_error_percent = before
+            .max_error_percent
+            .min(as_number(objective.allowed_ppm()) / 10_000.0);
+        self.max_p95_ms = before.max_p95_ms.min(self.max_p95_ms);
+        self.max_p99_ms = before.max_p99_ms.min(self.max_p99_ms);
         true
     }
 }
@@ -91,6 +106,10 @@ pub struct Intervals {
     now: Figures,
     all: Figures,
     others: u64,
+    /// Requests whose line cannot be read.
+    damaged: u64,
+    /// Requests whose line has no latency.
+    without_latency: u64,
 }
 
 impl fmt::Debug for Intervals {
@@ -135,6 +154,11 @@ impl Intervals {
         self.log = log;
     }
 
+    /// Begins another file, after [`Self::finish`]. From now on, [`Self::unreadable`] is about that file.
+    pub fn begin_file(&mut self) {
+        self.log = Log::default();
+    }
+
     /// Why no line could be read so far, if that is the case.
     #[must_use]
     pub fn unreadable(&self) -> Option<Unreadable> {
@@ -147,12 +171,17 @@ impl Intervals {
                 if self.filter.as_ref().is_none_or(|accepts| accepts(request.path)) {
                     self.now.add(&request);
                     self.all.add(&request);
+                    self.without_latency += u64::from(request.took.is_none());
                 }
             }
             Line::Stream => self.others += 1,
             // Lines of other programs, and lb's own messages, are ignored. A line that looks like a request but cannot
             // be read is counted.
-            Line::Other => self.others += u64::from(memchr::memmem::find(text, b"[access] ").is_some()),
+            Line::Other if is_damaged(text) => {
+                self.others += 1;
+                self.damaged += 1;
+            }
+            Line::Other => {}
         }
     }
 
@@ -186,25 +215,43 @@ impl Intervals {
         text
     }
 
-    /// The missed thresholds, each as a sentence.
+    /// The thresholds that were missed or cannot be shown to hold, each as a sentence. A threshold holds only if it
+    /// would with the worst that the log leaves open: each unknown latency too long, and each damaged line an error.
     #[must_use]
     pub fn misses(&self, thresholds: &Thresholds) -> Vec<String> {
-        let (count, latencies) = (self.all.count, &self.all.latencies);
+        let Figures {
+            count, errors, limited, ..
+        } = self.all;
+        let (damaged, without_latency) = (self.damaged, self.without_latency);
         let mut missed = Vec::new();
-        if as_number(count) < thresholds.min_requests {
+        let least = thresholds.min_requests.max(1.0);
+        if as_number(count) < least {
+            missed.push(format!("{count} requests seen, expected at least {least}"));
+        } else if as_number(count - limited) < least {
             missed.push(format!(
-                "{count} requests seen, expected at least {}",
-                thresholds.min_requests
+                "{limited} of {count} requests were refused by the rate limit, expected at least {least} others"
             ));
         }
         let (percent, allowed) = (self.all.error_percent(), thresholds.max_error_percent);
         if percent > allowed {
             missed.push(format!("{percent:.2}% errors, allowed {allowed}%"));
+        } else if damaged > 0 && 100.0 * as_number(errors + damaged) / as_number(count + damaged) > allowed {
+            missed.push(format!(
+                "the share of errors is unknown: {damaged} lines of requests are damaged"
+            ));
         }
+        let mut worst = self.all.latencies.clone();
+        (0..damaged + without_latency).for_each(|_| worst.add(Tenths::MAX));
         for (name, percent, allowed) in [("p95", 95, thresholds.max_p95_ms), ("p99", 99, thresholds.max_p99_ms)] {
-            let found = latencies.percentile_ms(percent).unwrap_or(0.0);
-            if found > allowed {
-                missed.push(format!("{name} {found:.1} ms, allowed {allowed} ms"));
+            let over = |latencies: &Histogram| latencies.percentile_ms(percent).filter(|ms| *ms > allowed);
+            match (over(&self.all.latencies), over(&worst)) {
+                (Some(found), _) => missed.push(format!("{name} {found:.1} ms, allowed {allowed} ms")),
+                (None, Some(_)) if without_latency > 0 => missed.push(format!(
+                    "{name} is unknown: {without_latency} of {count} requests have no latency; \
+                     expected ACCESS_LOG=text or json, or --max-{name}-ms off"
+                )),
+                (None, Some(_)) => missed.push(format!("{name} is unknown: {damaged} lines of requests are damaged")),
+                (None, None) => {}
             }
         }
         missed
@@ -289,6 +336,27 @@ mod tests {
         let all = intervals.all();
         assert_eq!((all.requests, all.p95_ms, intervals.others()), (100, Some(95.0), 2));
         assert!(intervals.misses(&LIMITS).is_empty());
+    }
+
+    #[test]
+    fn the_strictest_objective_counts() {
+        let spec = r#"{"objectives":[{"name":"a","of":"requests","max_ms":50,"target_percent":95},
+            {"name":"b","of":"requests","max_ms":900,"target_percent":95}]}"#;
+        let mut found = Thresholds {
+            max_error_percent: 100.0,
+            ..LIMITS
+        };
+        for objective in &crate::Spec::parse(spec).unwrap().objectives {
+            assert!(found.tighten(objective));
+        }
+        assert_eq!(
+            found,
+            Thresholds {
+                max_error_percent: 5.0,
+                max_p95_ms: 50.0,
+                ..LIMITS
+            }
+        );
     }
 
     #[test]

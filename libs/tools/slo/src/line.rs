@@ -68,6 +68,26 @@ pub fn read(line: &[u8]) -> Line<'_> {
     found.or_else(|| behind_anything(line)).unwrap_or(Line::Other)
 }
 
+/// Whether a line that [`read`] does not understand is a damaged request, and not just some other message.
+pub(crate) fn is_damaged(line: &[u8]) -> bool {
+    // The start of each format, and that of JSON inside a log driver's JSON.
+    const MARKS: [&[u8]; 4] = [b"[access]", b" - - [", br#"{"bytes":"#, br#"{\"bytes\":"#];
+    // What remains without the start: the middle of JSON and of `combined`, and the zeros of a hole or of UTF-16.
+    const REMAINS: [&[u8]; 3] = [br#","stream":false,"#, b" HTTP/1.1\" ", b"\0"];
+    MARKS
+        .iter()
+        .chain(&REMAINS)
+        .any(|mark| memmem::find(line, mark).is_some())
+        || ends_like_text(line)
+}
+
+/// Whether a line ends with a status and a latency.
+fn ends_like_text(line: &[u8]) -> bool {
+    let mut words = line.trim_ascii_end().rsplit(|byte| *byte == b' ');
+    let took = words.next().and_then(|word| word.strip_suffix(b"ms"));
+    took.and_then(tenths).is_some() && words.next().and_then(status_of).is_some()
+}
+
 /// Finds a request behind any other text, such as the prefix of another collector or an interrupted line. The start
 /// marks never appear inside a request, so the last one begins it.
 fn behind_anything(line: &[u8]) -> Option<Line<'_>> {

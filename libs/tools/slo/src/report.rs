@@ -14,7 +14,7 @@ use crate::tracker::{Count, LineCounts, OpenOrders, Series, Tracker};
 pub enum Verdict {
     /// It is met.
     Kept,
-    /// Too few events to tell.
+    /// Too few events to tell, or too many that were not seen.
     NotEnoughData,
     /// It is met, but the error budget is used up quickly or is nearly empty.
     AtRisk,
@@ -65,6 +65,11 @@ impl Verdict {
         if is_nearly_spent || (burns(counts.long) && burns(counts.short)) {
             return Self::AtRisk;
         }
+        // It is kept only if the budget would also cover all that cannot be judged.
+        let unknown = u128::from(counts.unknown);
+        if spent + unknown * MILLION > budget + unknown * allowed {
+            return Self::NotEnoughData;
+        }
         Self::Kept
     }
 }
@@ -73,6 +78,7 @@ struct Counts {
     period: Count,
     long: Count,
     short: Count,
+    unknown: u64,
 }
 
 /// The figures of one objective, in percent and milliseconds. `null` means that there were no events.
@@ -128,6 +134,9 @@ pub struct Report {
     /// Why no line could be read, if that is the case.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreadable: Option<String>,
+    /// What was not seen, each as a sentence. With any of these, the verdict is not "kept".
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<String>,
     /// Open orders, if orders were read.
     pub orders: Option<OpenOrders>,
     /// One line per objective.
@@ -151,8 +160,19 @@ impl Report {
             .map(|line| line.verdict)
             .max()
             .unwrap_or(Verdict::NotEnoughData);
+        let mut unseen = Vec::new();
+        for ((objective, series), line) in tracker.series().zip(&objectives) {
+            let unknown = series.unknown(tracker.now_of(objective, at));
+            if unknown > 0 && line.verdict == Verdict::NotEnoughData {
+                let name = &objective.name;
+                unseen.push(format!(
+                    "{unknown} requests of {name:?}: their lines are damaged or have no latency"
+                ));
+            }
+        }
         Self {
             verdict,
+            unseen,
             exit_code: verdict.exit_code(),
             at,
             window_sec: tracker.window_sec(),
@@ -165,6 +185,13 @@ impl Report {
             orders: tracker.open_orders().cloned(),
             objectives,
         }
+    }
+
+    /// Adds something that should have been seen but was not. This rules out the verdict "kept".
+    pub fn add_unseen(&mut self, what: String) {
+        self.unseen.push(what);
+        self.verdict = self.verdict.max(Verdict::NotEnoughData);
+        self.exit_code = self.verdict.exit_code();
     }
 
     /// The report as text: a line per objective, the input, and the verdict at the end.
@@ -229,6 +256,9 @@ impl Report {
                 text.push_str(" (there may be older ones that were not looked at)");
             }
         }
+        for what in &self.unseen {
+            let _ = write!(text, "\nnot seen: {what}");
+        }
         let _ = writeln!(text, "\nverdict: {}", self.verdict.text());
     }
 }
@@ -240,7 +270,12 @@ impl Line {
             series.last(now_sec, spec.long_sec),
             series.last(now_sec, spec.short_sec),
         );
-        let counts = Counts { period, long, short };
+        let counts = Counts {
+            period,
+            long,
+            short,
+            unknown: series.unknown(now_sec),
+        };
         Self {
             objective: objective.clone(),
             events: period.events,

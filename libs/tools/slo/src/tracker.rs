@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::histogram::{Histogram, Sparse};
-use crate::line::{Line, Request, Tenths};
+use crate::line::{Line, Request, Tenths, is_damaged};
 use crate::log::{Log, Unreadable};
 use crate::orders::{Order, judge, unix_ms};
 use crate::spec::{Objective, Of, Spec};
@@ -108,14 +108,14 @@ impl Tracker {
     /// means that the log continues in another file.
     pub fn feed(&mut self, piece: &[u8], arrived_ms: Option<u64>) {
         let mut log = std::mem::take(&mut self.log);
-        log.push(piece, |line, _| self.line(line, arrived_ms));
+        log.push(piece, |line, text| self.line(line, text, arrived_ms));
         self.log = log;
     }
 
     /// Counts the last line if it has no line feed.
     pub fn finish(&mut self, arrived_ms: Option<u64>) {
         let mut log = std::mem::take(&mut self.log);
-        log.finish(|line, _| self.line(line, arrived_ms));
+        log.finish(|line, text| self.line(line, text, arrived_ms));
         self.log = log;
     }
 
@@ -125,7 +125,7 @@ impl Tracker {
         self.log.unreadable()
     }
 
-    fn line(&mut self, line: Line<'_>, arrived_ms: Option<u64>) {
+    fn line(&mut self, line: Line<'_>, text: &[u8], arrived_ms: Option<u64>) {
         self.counts.lines += 1;
         match line {
             Line::Request(request) => {
@@ -133,7 +133,18 @@ impl Tracker {
                 self.request(&Request { at_ms, ..request });
             }
             Line::Stream => self.counts.streams += 1,
-            Line::Other => self.counts.other += 1,
+            Line::Other => {
+                self.counts.other += 1;
+                if is_damaged(text) {
+                    // It is about as old as the line before it, and may belong to any objective about requests.
+                    let at_ms = self.span_ms.map(|(_, newest)| newest).or(arrived_ms);
+                    for (matcher, series) in self.matchers.iter().zip(&mut self.series) {
+                        if matcher.is_of_requests {
+                            series.add_unknown(at_ms);
+                        }
+                    }
+                }
+            }
         }
     }
 
@@ -149,12 +160,16 @@ impl Tracker {
             return;
         }
         for (matcher, series) in self.matchers.iter().zip(&mut self.series) {
-            if let Some(good) = matcher.judge(request) {
-                series.add(Event {
+            if !matcher.is_about(request) {
+                continue;
+            }
+            match matcher.judge(request) {
+                Some(good) => series.add(Event {
                     at_ms: request.at_ms,
                     took: request.took,
                     good,
-                });
+                }),
+                None => series.add_unknown(request.at_ms),
             }
         }
     }
@@ -273,8 +288,7 @@ impl Matcher {
         }
     }
 
-    /// Whether the request is good. `None` if the objective is not about it, or if the line does not say enough.
-    fn judge(&self, request: &Request<'_>) -> Option<bool> {
+    fn is_about(&self, request: &Request<'_>) -> bool {
         let is_path = match &self.path {
             None => true,
             Some(PathRule::Is(path)) => request.path == path,
@@ -284,9 +298,11 @@ impl Matcher {
             .method
             .as_ref()
             .is_none_or(|method| request.method.eq_ignore_ascii_case(method));
-        if !self.is_of_requests || !is_path || !is_method {
-            return None;
-        }
+        self.is_of_requests && is_path && is_method
+    }
+
+    /// Whether the request is good. `None` if the line does not say enough.
+    fn judge(&self, request: &Request<'_>) -> Option<bool> {
         let in_time = match (self.max, request.took) {
             (None, _) => true,
             (Some(max), Some(took)) => f64::from(took) <= max,
@@ -303,6 +319,8 @@ pub(crate) struct Series {
     whole: (Count, Histogram),
     /// Events without a time.
     untimed: Count,
+    /// Requests that cannot be judged: all, or with a window only those without a time.
+    unknown: u64,
     /// The window, if there is one.
     window: Option<Window>,
     /// Per second, for the burn rate.
@@ -314,6 +332,7 @@ struct Window {
     slot_sec: u64,
     len: u64,
     slots: Slots<(Count, Sparse)>,
+    unknown: Slots<u64>,
 }
 
 impl Series {
@@ -324,12 +343,14 @@ impl Series {
             Window {
                 slot_sec,
                 len,
+                unknown: Slots::new(usize::try_from(len).unwrap_or(usize::MAX)),
                 slots: Slots::new(usize::try_from(len).unwrap_or(usize::MAX)),
             }
         };
         Self {
             whole: Default::default(),
             untimed: Count::default(),
+            unknown: 0,
             window: window_sec.map(window),
             seconds: Slots::new(usize::try_from(spec.long_sec).unwrap_or(usize::MAX)),
         }
@@ -354,6 +375,22 @@ impl Series {
             self.whole.0.add(event.good);
             event.took.into_iter().for_each(|took| self.whole.1.add(took));
         }
+    }
+
+    fn add_unknown(&mut self, at_ms: Option<u64>) {
+        let count = match (&mut self.window, at_ms) {
+            (Some(window), Some(at_ms)) => window.unknown.at(at_ms / 1_000 / window.slot_sec),
+            _ => Some(&mut self.unknown),
+        };
+        if let Some(count) = count {
+            *count += 1;
+        }
+    }
+
+    /// The requests that would count at `now_sec`, but whose line is damaged or lacks the latency.
+    pub(crate) fn unknown(&self, now_sec: u64) -> u64 {
+        let timed = |window: &Window| window.unknown.last(now_sec / window.slot_sec, window.len).sum::<u64>();
+        self.unknown + self.window.as_ref().map_or(0, timed)
     }
 
     /// The events that count at `now_sec`, and their latencies.

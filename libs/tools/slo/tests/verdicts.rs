@@ -210,6 +210,33 @@ fn a_format_without_latencies_is_not_enough_for_promises_about_them() {
 }
 
 #[test]
+fn a_promise_is_kept_only_if_the_budget_covers_what_cannot_be_judged() {
+    let combined = "192.0.2.1 - - [21/Nov/2025:05:59:25 +0000] \"GET /zones HTTP/1.1\" 200 17 \"-\" \"curl/8\"";
+    for unknown in [
+        combined,
+        &combined[..50],
+        "[access] GET /zones 5",
+        "{\"bytes\":17,\"cli",
+    ] {
+        let mut tracker = Tracker::new(Spec::default(), Some(60));
+        tracker.feed(json(0, 200).repeat(198).as_bytes(), None);
+        let found = flips(&mut tracker, vec![format!("{unknown}\n"); 3]);
+        assert_eq!(found, [(1, Verdict::Kept), (3, Verdict::NotEnoughData)], "{unknown}");
+        assert!(
+            Report::new(&tracker, None)
+                .table()
+                .contains("not seen: 3 requests of \"within 1 s\"")
+        );
+        tracker.feed(json(60, 200).repeat(20).as_bytes(), None);
+        assert_eq!(
+            Report::new(&tracker, None).verdict,
+            Verdict::Kept,
+            "they have left the window"
+        );
+    }
+}
+
+#[test]
 fn lines_without_times_can_have_those_of_their_arrival() {
     let mut tracker = Tracker::new(answered(), Some(60));
     for sec in 0..100 {

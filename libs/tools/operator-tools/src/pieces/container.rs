@@ -15,7 +15,6 @@ use anyhow::{Context as _, anyhow, ensure};
 use service::clock::system_clock;
 use slo::lines::Lines;
 use slo::time::rfc3339;
-use tokio::sync::oneshot;
 
 use super::{PIECE_BYTES, PieceSender, copy};
 use crate::compose;
@@ -33,15 +32,23 @@ const OTHER_SOURCES: &str = "The log may also come from a file, or from a pipe w
   dronedispatch slo access.log
   journalctl -u dronedispatch-lb | dronedispatch slo -";
 
+/// Ends Compose before this program exits. Left running, it would keep our standard error open, and a pipeline waiting.
+pub(super) struct KillOnDrop(Arc<Mutex<Child>>);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = lock(&self.0).kill();
+    }
+}
+
 /// Sends the output of `docker compose logs lb`.
-pub(super) fn logs(from_now: bool, follow: bool, sender: PieceSender) -> anyhow::Result<()> {
+pub(super) fn logs(from_now: bool, follow: bool, sender: PieceSender) -> anyhow::Result<KillOnDrop> {
     check_container().map_err(|error| anyhow!("{error:#}.\n{OTHER_SOURCES}"))?;
     let (child, out) = start(from_now, follow)?;
-    let (reading, ended) = oneshot::channel::<()>();
     let child = Arc::new(Mutex::new(child));
-    let (running, listener) = (Arc::clone(&child), sender.clone());
+    let running = KillOnDrop(Arc::clone(&child));
     thread::spawn(move || {
-        let _reading = reading;
         if !follow {
             if copy(out, &sender)
                 && let Err(error) = end_of(&child)
@@ -50,16 +57,18 @@ pub(super) fn logs(from_now: bool, follow: bool, sender: PieceSender) -> anyhow:
             }
             return;
         }
-        let (mut first, listener) = (Some(out), sender.clone());
+        let mut first = Some(out);
         let ask = |each: PieceHandler<'_>| {
             let mut out = match first.take() {
                 Some(out) => out,
                 None => {
-                    let (next, out) = start(false, true).map_err(io::Error::other)?;
-                    *lock(&child) = next;
-                    if listener.is_closed() {
+                    // Under the lock, so that no child starts after the last one was killed.
+                    let mut child = lock(&child);
+                    if sender.is_closed() {
                         return Ok(());
                     }
+                    let (next, out) = start(false, true).map_err(io::Error::other)?;
+                    *child = next;
                     out
                 }
             };
@@ -74,19 +83,8 @@ pub(super) fn logs(from_now: bool, follow: bool, sender: PieceSender) -> anyhow:
         };
         let since_ms = if from_now { system_clock()() } else { 0 };
         follow_on(ask, LogPositions::since(since_ms), PAUSE, &sender);
-        // Kill the last child here too: it may have been started after the receiver was dropped.
-        let _ = lock(&child).kill();
     });
-    tokio::spawn(async move {
-        // The log ends for the receiver only when this task has dropped its sender too.
-        tokio::select! {
-            () = listener.closed() => {}
-            _ = ended => {}
-        }
-        // It may have ended already.
-        let _ = lock(&running).kill();
-    });
-    Ok(())
+    Ok(running)
 }
 
 /// Fails unless the project in this folder has a container of lb, running or not.
@@ -138,7 +136,7 @@ fn lock(child: &Mutex<Child>) -> MutexGuard<'_, Child> {
 /// Takes a piece. Returns false if no more are wanted.
 type PieceHandler<'a> = &'a mut dyn FnMut(&[u8]) -> bool;
 
-/// Sends the lines of each call of `ask` that earlier calls did not have.
+/// Sends the lines of each call of `ask` that earlier calls did not have, and an empty piece after each call.
 pub(super) fn follow_on(
     mut ask: impl FnMut(PieceHandler<'_>) -> io::Result<()>,
     mut positions: LogPositions,
@@ -167,6 +165,7 @@ pub(super) fn follow_on(
             let _ = sender.blocking_send(Err(error));
             return;
         }
+        let _ = sender.blocking_send(Ok(Vec::new()));
         calls_without_news = if has_news { 0 } else { calls_without_news + 1 };
         positions.begin_again();
         thread::sleep(pause);

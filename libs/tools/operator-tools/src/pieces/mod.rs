@@ -12,6 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use service::Shutdown;
 use tokio::sync::mpsc;
 
 /// Bytes read at once.
@@ -20,6 +21,8 @@ const PIECE_BYTES: usize = 256 << 10;
 const PIECES_WAITING: usize = 8;
 /// Pause between checks for more data at the end of a followed file.
 const FILE_POLL: Duration = Duration::from_millis(100);
+/// How much later than the log's writer this program may learn of Ctrl-C, also through `docker run`.
+const CTRL_C_DELAY: Duration = Duration::from_secs(2);
 
 /// Where the log comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,15 +50,29 @@ impl Source {
 }
 
 /// The pieces as UTF-8, until the log ends or the receiver is dropped. An empty piece means that the log continues in
-/// another file.
-pub(crate) type Pieces = mpsc::Receiver<io::Result<Vec<u8>>>;
+/// another file or, from Compose, that it has broken off and may continue.
+pub(crate) struct Pieces {
+    receiver: PieceReceiver,
+    /// Dropped after the receiver, so that the reading thread does not start Compose again.
+    _compose: Option<container::KillOnDrop>,
+}
+
+impl Pieces {
+    /// The next piece, or `None` at the end of the log.
+    pub(crate) async fn recv(&mut self) -> Option<io::Result<Vec<u8>>> {
+        self.receiver.recv().await
+    }
+}
+
+type PieceReceiver = mpsc::Receiver<io::Result<Vec<u8>>>;
 type PieceSender = mpsc::Sender<io::Result<Vec<u8>>>;
 
 /// Opens the log. With `follow`, it waits for more at the end.
 pub(crate) fn open(source: &Source, follow: bool) -> anyhow::Result<Pieces> {
-    let (sender, pieces) = mpsc::channel(PIECES_WAITING);
+    let (sender, receiver) = mpsc::channel(PIECES_WAITING);
+    let mut compose = None;
     match source {
-        Source::Compose { from_now } => container::logs(*from_now, follow, sender)?,
+        Source::Compose { from_now } => compose = Some(container::logs(*from_now, follow, sender)?),
         Source::Input => {
             // Standard input cannot grow after its end, so `follow` makes no difference.
             thread::spawn(move || copy(io::stdin(), &sender));
@@ -76,7 +93,15 @@ pub(crate) fn open(source: &Source, follow: bool) -> anyhow::Result<Pieces> {
             });
         }
     }
-    Ok(pieces)
+    Ok(Pieces {
+        receiver,
+        _compose: compose,
+    })
+}
+
+/// Whether Ctrl-C is why a followed log has just broken off: it also ends the program that writes the log.
+pub(crate) async fn is_ctrl_c(shutdown: &Shutdown) -> bool {
+    tokio::time::timeout(CTRL_C_DELAY, shutdown.stopped()).await.is_ok()
 }
 
 /// Sends all available data, in any supported encoding. Returns true if the end was reached and the receiver still
@@ -94,6 +119,9 @@ fn copy(from: impl Read + Send, sender: &PieceSender) -> bool {
         let read = match text.read(&mut piece) {
             Ok(0) => return true,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Ok(len) if has_gzip(&piece[..len]) => Err(io::Error::other(
+                "gzip data follow its text; expected one or the other: join such files with `gzip -dcf`",
+            )),
             read => read,
         };
         let is_end = read.is_err();
@@ -106,6 +134,12 @@ fn copy(from: impl Read + Send, sender: &PieceSender) -> bool {
             return false;
         }
     }
+}
+
+/// Whether a compressed file begins inside the piece, as after `cat access.log*`.
+fn has_gzip(piece: &[u8]) -> bool {
+    const MARK: [u8; 3] = [0x1f, 0x8b, 0x08];
+    piece.contains(&MARK[0]) && piece.windows(MARK.len()).any(|bytes| bytes == MARK)
 }
 
 /// Replaces carriage returns by line feeds, if lines end with a carriage return alone.

@@ -10,7 +10,7 @@ use slo::line::{Line, Request};
 use slo::log::Log;
 use tokio::sync::mpsc;
 
-use super::Pieces;
+use super::PieceReceiver;
 use super::container::{LogPositions, follow_on};
 use super::file::follow;
 
@@ -20,7 +20,7 @@ const LOOKS_AT_THE_END: usize = 20;
 type Step<'a> = Box<dyn FnMut() + Send + 'a>;
 
 /// Paths of the requests that were read.
-fn paths(mut pieces: Pieces) -> Vec<String> {
+fn paths(mut pieces: PieceReceiver) -> Vec<String> {
     let (mut log, mut paths) = (Log::default(), Vec::new());
     let mut each = |line: Line<'_>, _: &[u8]| {
         if let Line::Request(Request { path, .. }) = line {

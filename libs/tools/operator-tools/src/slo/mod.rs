@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Args as ClapArgs;
+use http_client::StatusCode;
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::clock::{WallClock, system_clock};
@@ -17,8 +18,8 @@ use slo::report::asks_for_orders;
 use slo::{Report, Spec, Tracker};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::gateway::Gateway;
-use crate::pieces::{Pieces, Source, open};
+use crate::gateway::{Gateway, status_of};
+use crate::pieces::{Pieces, Source, is_ctrl_c, open};
 use crate::{COULD_NOT_RUN, ended, run, screen};
 
 /// Tell whether the promises made to customers are being kept, from lb's access log
@@ -74,10 +75,13 @@ pub fn main(args: &Args) -> ExitCode {
 async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let connect = |url| Gateway::with_credentials(url, &args.client.credentials()?);
     let gateway = args.url.as_deref().map(connect).transpose()?;
-    let spec = objectives(args, gateway.as_ref()).await?;
+    let (spec, is_spec_assumed) = objectives(args, gateway.as_ref()).await?;
     if args.print_slo {
         screen::print(&format!("{}\n", serde_json::to_string_pretty(&spec)?))?;
         return Ok(0);
+    }
+    if gateway.is_none() && asks_for_orders(&spec) && args.slo.is_some() {
+        screen::complain("slo: the objectives about orders are not checked without --url");
     }
     let gateway = gateway.filter(|_| asks_for_orders(&spec));
     let pieces = open(&Source::of(args.file.as_deref()), args.follow)?;
@@ -87,6 +91,8 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         tracker,
         gateway,
         clock: system_clock(),
+        is_spec_assumed,
+        is_log_cut: false,
     };
     if args.follow {
         watcher.follow(pieces, shutdown).await
@@ -100,6 +106,10 @@ struct Watcher<'a> {
     tracker: Tracker,
     gateway: Option<Gateway>,
     clock: WallClock,
+    /// The built-in objectives stand in for those of the gateway, which may differ.
+    is_spec_assumed: bool,
+    /// The log was not read to its end, or has broken off and not continued.
+    is_log_cut: bool,
 }
 
 impl Watcher<'_> {
@@ -111,13 +121,17 @@ impl Watcher<'_> {
                     Some(piece) => self.tracker.feed(&piece.context("the log cannot be read")?, None),
                     None => break,
                 },
-                () = shutdown.stopped() => break,
+                () = shutdown.stopped() => {
+                    // A pipe may have no other end.
+                    self.is_log_cut = self.args.file.as_deref() != Some("-");
+                    break;
+                }
             }
         }
         self.tracker.finish(None);
         self.check_log()?;
         self.ask_for_orders().await?;
-        let report = Report::new(&self.tracker, None);
+        let report = self.report_at(None);
         // If nobody reads the pipe any more, nothing is lost: the exit code has the result too.
         let _ = screen::print(&self.show(&report)?);
         Ok(report.exit_code)
@@ -132,8 +146,10 @@ impl Watcher<'_> {
             tokio::select! {
                 piece = pieces.recv() => match piece {
                     Some(piece) => {
-                        let now_ms = (self.clock)();
-                        self.tracker.feed(&piece.context("the log cannot be read")?, Some(now_ms));
+                        let piece = piece.context("the log cannot be read")?;
+                        self.tracker.feed(&piece, Some((self.clock)()));
+                        let has_broken_off = piece.is_empty() && self.args.file.is_none();
+                        self.is_log_cut = has_broken_off && (self.is_log_cut || !is_ctrl_c(&shutdown).await);
                     }
                     None => break,
                 },
@@ -173,18 +189,38 @@ impl Watcher<'_> {
         }
     }
 
-    /// Creates the current report. If the gateway does not answer, the last known orders are used, and a message says
-    /// so.
+    /// Creates the current report. If the gateway does not answer, the last known orders are shown.
     async fn report(&mut self) -> Report {
-        if let Err(error) = self.ask_for_orders().await {
+        let asked = self.ask_for_orders().await;
+        let mut report = self.report_at(Some((self.clock)()));
+        if let Err(error) = asked {
             screen::complain(&format!("slo: orders are not known: {error:#}"));
+            report.add_unseen("the current orders".to_owned());
         }
-        Report::new(&self.tracker, Some((self.clock)()))
+        report
+    }
+
+    fn report_at(&self, now_ms: Option<u64>) -> Report {
+        let mut report = Report::new(&self.tracker, now_ms);
+        let has_more_orders = report.orders.as_ref().is_some_and(|orders| orders.truncated);
+        for (is_unseen, what) in [
+            (self.is_log_cut, "the rest of the log"),
+            (self.is_spec_assumed, "the gateway's objectives, at the start"),
+            (has_more_orders, "the oldest orders"),
+        ] {
+            if is_unseen {
+                report.add_unseen(what.to_owned());
+            }
+        }
+        report
     }
 
     async fn ask_for_orders(&mut self) -> anyhow::Result<()> {
         let Some(gateway) = &self.gateway else { return Ok(()) };
         let spec = self.tracker.spec();
+        if self.is_spec_assumed {
+            self.is_spec_assumed = !objectives_of(gateway).await.is_ok_and(|found| found == *spec);
+        }
         // An order counts when its result is known. Orders placed shortly before the window may get their result within
         // it.
         let longest_sec = spec
@@ -208,19 +244,35 @@ impl Watcher<'_> {
     }
 }
 
-/// The objectives of `--slo`, or else those that the gateway shows on its dashboard.
-async fn objectives(args: &Args, gateway: Option<&Gateway>) -> anyhow::Result<Spec> {
+/// The objectives of `--slo`, or else those that the gateway shows on its dashboard, and whether they are only assumed.
+async fn objectives(args: &Args, gateway: Option<&Gateway>) -> anyhow::Result<(Spec, bool)> {
     if let Some(file) = &args.slo {
-        return Spec::read(file).with_context(|| format!("--slo {}", file.display()));
+        let spec = Spec::read(file).with_context(|| format!("--slo {}", file.display()))?;
+        return Ok((spec, false));
     }
     let Some(gateway) = gateway else {
-        return Ok(Spec::default());
+        return Ok((Spec::default(), false));
     };
-    // Older gateways have no such route, and --follow outlasts an outage.
-    Ok(gateway.objectives().await.unwrap_or_else(|error| {
-        screen::complain(&format!("slo: the built-in objectives are used: {error:#}"));
-        Spec::default()
-    }))
+    match objectives_of(gateway).await {
+        Ok(spec) => Ok((spec, false)),
+        // --follow outlasts an outage.
+        Err(error) if args.follow => {
+            screen::complain(&format!("slo: the built-in objectives are used: {error:#}"));
+            Ok((Spec::default(), true))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+async fn objectives_of(gateway: &Gateway) -> anyhow::Result<Spec> {
+    match gateway.objectives().await {
+        // Older gateways have no such route.
+        Err(error) if status_of(&error) == Some(StatusCode::NOT_FOUND) => {
+            screen::complain(&format!("slo: the built-in objectives are used: {error:#}"));
+            Ok(Spec::default())
+        }
+        found => found,
+    }
 }
 
 /// Longest window: a year.

@@ -177,6 +177,8 @@ async fn orders_are_read_as_far_as_needed() {
         tracker: slo::Tracker::new(slo::Spec::default(), Some(600)),
         gateway: Some(gateway),
         clock: service::clock::system_clock(),
+        is_spec_assumed: false,
+        is_log_cut: false,
     };
     watcher.ask_for_orders().await.unwrap();
     let report = slo::Report::new(&watcher.tracker, Some(2_000_000_000));
@@ -187,6 +189,24 @@ async fn orders_are_read_as_far_as_needed() {
     );
     let open = report.orders.unwrap();
     assert_eq!((open.open, open.oldest_id.as_deref()), (1, Some("o2499")));
+}
+
+#[tokio::test]
+async fn orders_that_cannot_be_read_keep_no_promise() {
+    let url = gateway(100).await;
+    for (url, code) in [(format!("{url}/nothing"), 3), (url, 0)] {
+        let mut watcher = Watcher {
+            args: &args(&["-", "--follow"]),
+            tracker: slo::Tracker::new(slo::Spec::default(), None),
+            gateway: Some(Gateway::new(&url).unwrap()),
+            clock: service::clock::system_clock(),
+            is_spec_assumed: true,
+            is_log_cut: false,
+        };
+        watcher.tracker.feed(log(100, 0).as_bytes(), None);
+        let report = watcher.report().await;
+        assert_eq!(report.exit_code, code, "{}", report.table());
+    }
 }
 
 #[test]
