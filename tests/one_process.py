@@ -18,8 +18,16 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 PROGRAM = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug" / "dronedispatch"
 LOGS = ROOT / "target" / "test-logs"
 
-START_SEC = 30  # until it serves
-STOP_SEC = 10  # until it has stopped after Ctrl-C
+PATIENCE_SEC = 60  # the deadline of a wait: it ends a test that would hang, and judges no speed
+START_SEC = PATIENCE_SEC  # until it serves
+STOP_SEC = PATIENCE_SEC  # until it has stopped after Ctrl-C
+# `scripts/bench reactions` sets it, for an idle machine.
+JUDGES_SPEED = os.environ.get("JUDGE_SPEED") == "1"
+
+
+def promised(limit_sec: float) -> float:
+    """A time that the manual promises. Only the benchmark insists on it; a test just waits."""
+    return limit_sec if JUDGES_SPEED else PATIENCE_SEC
 
 
 class Checks:
@@ -59,10 +67,20 @@ def reserve_port(stack: contextlib.ExitStack) -> int:
     return holder.getsockname()[1]
 
 
+def reserve_port_base(stack: contextlib.ExitStack) -> int:
+    """A PORT_BASE at which `doctor` finds nothing, whatever else runs on this machine."""
+    for base in range(24_000, 24_080):
+        with contextlib.suppress(OSError):
+            for offset in (0, 80, 100, 200, 300, 400, 1000, 1001, 1002, 1003):
+                stack.enter_context(socket.socket()).bind(("127.0.0.1", base + offset))
+            return base
+    raise SystemExit("no port base from 24000 to 24079 is free")
+
+
 def call(url: str, body: "dict | None" = None) -> dict:
     """The answer to a GET, or to a POST if there is a body."""
     request = urllib.request.Request(url, None if body is None else json.dumps(body).encode(), {"X-Chaos": "1"})
-    with urllib.request.urlopen(request, timeout=15) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE_SEC) as answer:
         return json.load(answer)
 
 
@@ -87,7 +105,7 @@ def find_lb(system: "subprocess.Popen[bytes]", log: pathlib.Path, path: str) -> 
 
 def find_kv_port(log: pathlib.Path) -> str:
     """kvfront's port, from the system's list of addresses. Warnings in the same log name the nodes' ports."""
-    return re.search(r"(?m)^  KV +http://127\.0\.0\.1:(\d+)/kv/", log.read_text())[1]
+    return wait_for(lambda: re.search(r"(?m)^  KV +http://127\.0\.0\.1:(\d+)/kv/", log.read_text()), START_SEC)[1]
 
 
 @contextlib.contextmanager
