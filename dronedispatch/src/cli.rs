@@ -7,11 +7,13 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use service::door::DoorArgs;
 use service::settings::{LogFormat, switch};
 
+use crate::extras;
+
 /// The drone-delivery platform: with one command the whole system, to watch and to break.
 ///
 /// Every setting of every service can be given through its environment variable (`kvstore --help`, `dispatcher --help`, … list them).
 #[derive(Debug, Parser)]
-#[command(name = "dronedispatch", version, args_conflicts_with_subcommands = true)]
+#[command(name = "dronedispatch", version, args_conflicts_with_subcommands = true, after_help = extras::NOTICE)]
 pub struct Cli {
     /// What to do; `up` when nothing is said.
     #[command(subcommand)]
@@ -28,44 +30,47 @@ pub enum Command {
     /// Run the whole system in this process (what happens when no command is given)
     Up(UpArgs),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Simulate(Box<dispatch_bench::Args>),
+    Simulate(Box<extras::dispatch_bench::Args>),
     /// Save the KV, the webhooks and the workflows of a running installation to a file
-    Backup(Box<operator_tools::backup::Args>),
+    #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
+    Backup(Box<extras::backup::Args>),
     /// Write a backup into an empty installation
-    Restore(Box<operator_tools::backup::Args>),
+    #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
+    Restore(Box<extras::backup::Args>),
     /// Measure how fast it is
     #[command(subcommand)]
+    #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
     Bench(Bench),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Key(Box<operator_tools::keys::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Audit(Box<operator_tools::audit::Args>),
+    Audit(Box<extras::audit::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Alerts(Box<operator_tools::alerts::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Certs(Box<operator_tools::certs::Args>),
+    Certs(Box<extras::certs::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     City(Box<operator_tools::city::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Doctor(Box<operator_tools::doctor::Args>),
+    Doctor(Box<extras::doctor::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Fleet(Box<operator_tools::fleet::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Kv(Box<operator_tools::kv::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Receive(Box<operator_tools::receive::Args>),
+    Receive(Box<extras::receive::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Ring(Box<operator_tools::ring::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Slo(Box<operator_tools::slo::Args>),
+    Slo(Box<extras::slo::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    SloWatch(Box<operator_tools::slo_watch::Args>),
+    SloWatch(Box<extras::slo_watch::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Top(Box<operator_tools::top::Args>),
+    Top(Box<extras::top::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Webhooks(Box<operator_tools::webhooks::Args>),
+    Webhooks(Box<extras::webhooks::Args>),
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Workflow(Box<operator_tools::workflow::Args>),
+    Workflow(Box<extras::workflow::Args>),
     /// Print the completions of a shell, for it to read at its start
     Completions {
         /// Which shell
@@ -77,7 +82,7 @@ pub enum Command {
 #[derive(Debug, Subcommand)]
 pub enum Bench {
     #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Kv(Box<kv_bench::Args>),
+    Kv(Box<extras::kv_bench::Args>),
 }
 
 /// Who makes orders.

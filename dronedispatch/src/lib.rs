@@ -5,7 +5,7 @@
 //!   loopback interface like separate programs, and use the in-process bus or RabbitMQ.
 //! - `bench kv` measures the KV beside etcd and Redis (crate `kv-bench`).
 //! - `simulate` compares dispatch policies under a virtual clock (crate `dispatch-bench`).
-//! - `backup`, `restore`, `key`, `audit`, `alerts`, `certs`, `alerts`, `city`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`,
+//! - `backup`, `restore`, `key`, `audit`, `alerts`, `certs`, `city`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`,
 //!   `top`, `webhooks` and `workflow` are the operator's tools (crate `operator-tools`).
 //!
 //! Modules:
@@ -13,12 +13,14 @@
 //! - [`ports`]: the listeners of all services
 //! - [`ring`]: reads and changes the ring of the process's own KV
 //! - [`cli`]: the settings
+//! - `extras`: what the demo build lacks
 //! - `security`: what `--secure` adds
 //! - [`status`]: the live status line
 //! - [`chaos`]: failure injection
 
 pub mod chaos;
 pub mod cli;
+mod extras;
 pub mod ports;
 pub mod ring;
 mod security;
@@ -29,8 +31,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::CommandFactory as _;
-#[cfg(test)]
-use clap::FromArgMatches as _;
 use service::Shutdown;
 use service::settings::{CommonArgs, exit_with};
 
@@ -42,25 +42,25 @@ pub fn main() -> ExitCode {
     let Cli { command, up } = service::settings::parse();
     let result = match command.unwrap_or(Command::Up(up)) {
         Command::Up(args) => run_up(&args),
-        Command::Simulate(args) => dispatch_bench::main(&args),
-        Command::Bench(Bench::Kv(args)) => kv_bench::main(&args),
-        Command::Backup(args) => return operator_tools::backup::backup(&args),
-        Command::Restore(args) => return operator_tools::backup::restore(&args),
+        Command::Simulate(args) => extras::dispatch_bench::main(&args),
+        Command::Bench(Bench::Kv(args)) => extras::kv_bench::main(&args),
+        Command::Backup(args) => return extras::backup::backup(&args),
+        Command::Restore(args) => return extras::backup::restore(&args),
         Command::Key(args) => return operator_tools::keys::main(&args),
-        Command::Audit(args) => return operator_tools::audit::main(&args),
+        Command::Audit(args) => return extras::audit::main(&args),
         Command::Alerts(args) => return operator_tools::alerts::main(&args),
-        Command::Certs(args) => return operator_tools::certs::main(&args),
+        Command::Certs(args) => return extras::certs::main(&args),
         Command::City(args) => return operator_tools::city::main(&args),
-        Command::Doctor(args) => return operator_tools::doctor::main(&args),
+        Command::Doctor(args) => return extras::doctor::main(&args),
         Command::Fleet(args) => return operator_tools::fleet::main(&args),
         Command::Kv(args) => return operator_tools::kv::main(&args),
-        Command::Receive(args) => return operator_tools::receive::main(&args),
+        Command::Receive(args) => return extras::receive::main(&args),
         Command::Ring(args) => return operator_tools::ring::main(&args),
-        Command::Webhooks(args) => return operator_tools::webhooks::main(&args),
-        Command::Workflow(args) => return operator_tools::workflow::main(&args),
-        Command::Slo(args) => return operator_tools::slo::main(&args),
-        Command::SloWatch(args) => return operator_tools::slo_watch::main(&args),
-        Command::Top(args) => return operator_tools::top::main(&args),
+        Command::Webhooks(args) => return extras::webhooks::main(&args),
+        Command::Workflow(args) => return extras::workflow::main(&args),
+        Command::Slo(args) => return extras::slo::main(&args),
+        Command::SloWatch(args) => return extras::slo_watch::main(&args),
+        Command::Top(args) => return extras::top::main(&args),
         Command::Completions { shell } => {
             let written = std::io::Write::write_all(&mut std::io::stdout(), &completions(shell));
             return operator_tools::ended(written.map(|()| 0).map_err(anyhow::Error::from), 1);
@@ -104,8 +104,10 @@ fn run_up(args: &UpArgs) -> anyhow::Result<()> {
 }
 
 /// Checks that the flags of the two spellings (`dronedispatch --x` and `dronedispatch up --x`) are the same.
-#[cfg(test)]
+#[cfg(all(test, feature = "full"))]
 mod tests {
+    use clap::FromArgMatches as _;
+
     use super::*;
 
     #[test]

@@ -3,7 +3,6 @@
 
 mod city;
 mod kv;
-mod optional;
 
 use std::ffi::OsString;
 use std::fs::{File, TryLockError};
@@ -33,7 +32,7 @@ use crate::cli::{Orders, UpArgs};
 use crate::ports::{Listeners, ServiceListeners, url};
 use crate::ring::{Reported, RingClient};
 use crate::status::{self, Above};
-use crate::{chaos, security};
+use crate::{chaos, extras, security};
 
 /// Longest time from Ctrl-C until everything has ended.
 const STOP_WITHIN: Duration = Duration::from_millis(4_500);
@@ -60,15 +59,15 @@ const DEMO: [(&str, &str); 7] = [
 ];
 
 /// Services that stop together, after the layers before them.
-struct Layer {
+pub(crate) struct Layer {
     stop: Shutdown,
     running: JoinSet<(&'static str, anyhow::Result<()>)>,
     /// Whether its services close a database as their last step. It is then waited for until the whole system's deadline.
-    closes_databases: bool,
+    pub(crate) closes_databases: bool,
 }
 
 impl Layer {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             stop: Shutdown::new(),
             running: JoinSet::new(),
@@ -76,7 +75,7 @@ impl Layer {
         }
     }
 
-    fn start(&mut self, name: &'static str, run: impl FnOnce(Shutdown) -> Running) {
+    pub(crate) fn start(&mut self, name: &'static str, run: impl FnOnce(Shutdown) -> Running) {
         let service = run(self.stop.child());
         self.running.spawn(async move { (name, service.await) });
     }
@@ -127,6 +126,7 @@ async fn stop_layers(layers: Vec<Layer>, deadline: Instant) {
 /// When a port, the data folder or a setting cannot be used, or when a service ends by itself.
 pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
     let starting_city = city::read(args)?;
+    extras::check_data_dir(&args.data_dir)?;
     let _lock = lock_data_dir(&args.data_dir)?;
     let args = &security::with_secret(args)?;
     args.door.warn_if_open(args.bind);
@@ -172,6 +172,9 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         fourth,
         fronts: [listeners.kvfront, second_front],
     };
+    if let Some(notice) = extras::NOTICE {
+        status::say(notice);
+    }
     let mut layers = kv::start(args, kv_listeners, &kv_urls, &access, board.as_mut())?;
 
     let kv_ready = format!("{kv_url}/ready");
@@ -314,7 +317,7 @@ fn switch(
 
 /// The door settings of a service. A service with a switch listens behind a gate on another port, but
 /// browsers send the gate's address.
-fn door(args: &UpArgs, switch: Option<&Arc<Switch>>) -> DoorArgs {
+pub(crate) fn door(args: &UpArgs, switch: Option<&Arc<Switch>>) -> DoorArgs {
     let gate = switch.and_then(|switch| switch.addr).map(Into::into);
     DoorArgs {
         published: gate.or_else(|| args.door.published.clone()),
@@ -323,13 +326,13 @@ fn door(args: &UpArgs, switch: Option<&Arc<Switch>>) -> DoorArgs {
 }
 
 /// The addresses and the bus that the services around the KV use.
-struct Services<'a> {
-    kv_url: &'a str,
-    lb_url: &'a str,
+pub(crate) struct Services<'a> {
+    pub(crate) kv_url: &'a str,
+    pub(crate) lb_url: &'a str,
     bus: &'a Arc<dyn Bus>,
     /// Signalled when all users of the bus have ended.
     bus_stop: &'a Shutdown,
-    access: &'a Access,
+    pub(crate) access: &'a Access,
 }
 
 impl Services<'_> {
@@ -459,7 +462,7 @@ impl Services<'_> {
 
 /// A service's settings. In order of precedence: `fixed`, the environment, the demo's values, the service's
 /// defaults.
-fn settings<C, const N: usize>(service: &str, fixed: [(&str, OsString); N]) -> Result<C, SettingError>
+pub(crate) fn settings<C, const N: usize>(service: &str, fixed: [(&str, OsString); N]) -> Result<C, SettingError>
 where
     C: service::program::Program,
 {

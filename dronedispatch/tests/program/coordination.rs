@@ -162,6 +162,7 @@ async fn a_prefix_takes_several_requests_and_a_failure_says_how_far_it_got() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_killed_leader_takes_its_command_with_it() {
     let fake = FakeKv::start().await;
     let script = "trap 'sleep 600 & echo $!' TERM; echo ready; while :; do sleep 0.05; done";

@@ -58,6 +58,8 @@ fn free_after(fake: &FakeKv, process: &str, mut program: Child) -> i32 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_that_ignores_the_signal_is_ended_before_the_lock_goes_back() {
+    // Under `nohup`, the program would inherit that SIGHUP is ignored. A handler is not inherited.
+    let _handler = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
     let ended = |signal: &'static str, code: i32| async move {
         let (fake, note) = (FakeKv::start().await, Note::new());
         // The shell ends at the signal, but its child ignores it.
@@ -98,6 +100,7 @@ async fn a_lost_lock_ends_all_of_the_command() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn signals_that_were_turned_off_stay_so_and_the_exit_code_is_known() {
     let (fake, note) = (FakeKv::start().await, Note::new());
     let script = format!("echo $$ > {}; read line", note.path().display());
@@ -121,6 +124,7 @@ async fn signals_that_were_turned_off_stay_so_and_the_exit_code_is_known() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn ctrl_c_ends_the_command_and_gives_the_lock_back() {
     let fake = FakeKv::start().await;
     // Without a trap, dash may lose a signal while it starts a child.
@@ -132,6 +136,7 @@ async fn ctrl_c_ends_the_command_and_gives_the_lock_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn the_command_and_whoever_comes_after_it_can_read_the_terminal() {
     let fake = FakeKv::start().await;
     let inner = line(&fake, "", "read name; echo hel\"\"lo $name");
@@ -144,6 +149,7 @@ async fn the_command_and_whoever_comes_after_it_can_read_the_terminal() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_neighbour_in_a_pipeline_keeps_the_terminal() {
     let fake = FakeKv::start().await;
     // Like a pager, which reads a key before it has read all of its input.
@@ -181,6 +187,7 @@ fn suspended(fake: &FakeKv, flags: &str) -> Terminal {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn ctrl_z_stops_the_command_until_it_is_continued() {
     let fake = FakeKv::start().await;
     let mut terminal = suspended(&fake, "--ttl 600");
@@ -192,6 +199,7 @@ async fn ctrl_z_stops_the_command_until_it_is_continued() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_command_that_slept_too_long_is_ended_and_not_continued() {
     let fake = FakeKv::start().await;
     let mut terminal = suspended(&fake, "--ttl 1");

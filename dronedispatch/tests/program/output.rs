@@ -58,6 +58,7 @@ async fn a_text_comes_out_as_it_went_in() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_terminal_obeys_nothing_that_was_stored() {
     let fake = FakeKv::start().await;
     fake.set(EVIL, EVIL);

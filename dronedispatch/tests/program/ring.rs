@@ -52,6 +52,7 @@ async fn a_ring_grows_heals_and_shrinks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_change_outlives_ctrl_c_and_can_be_abandoned() {
     let cluster = Cluster::start(&["--repair-keys-per-sec", "1"]).await;
     let (program, d) = (env!("CARGO_BIN_EXE_dronedispatch"), cluster.node("d").await);

@@ -166,7 +166,7 @@ impl AdminArgs {
 }
 
 fn seconds(text: &str) -> Result<u64, String> {
-    let time = expr::duration_ms(text)
+    let time = text::duration::duration_ms(text)
         .ok()
         .and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
     time.map(|time| time.as_secs())

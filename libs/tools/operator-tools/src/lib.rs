@@ -13,28 +13,44 @@
 //! - [`ports`]: where the services listen. [`compose`]: calls Compose. [`gateway`]: reads from a gateway. [`screen`]:
 //!   output.
 
+// Shared modules have helpers that only the omitted tools call. The full build reports code that is really unused.
+#![cfg_attr(not(feature = "full"), allow(dead_code))]
+
 pub mod alerts;
+#[cfg(feature = "full")]
 pub mod audit;
+#[cfg(feature = "full")]
 pub mod backup;
+#[cfg(feature = "full")]
 pub mod certs;
 pub mod city;
 pub mod compose;
+#[cfg(feature = "full")]
 pub mod doctor;
 pub mod fleet;
 pub mod gateway;
 pub mod keys;
 pub mod kv;
+#[cfg(feature = "full")]
 mod output;
+#[cfg(feature = "full")]
 mod paths;
+#[cfg(feature = "full")]
 mod pieces;
 pub mod ports;
+#[cfg(feature = "full")]
 pub mod receive;
 pub mod ring;
 pub mod screen;
+#[cfg(feature = "full")]
 pub mod slo;
+#[cfg(feature = "full")]
 pub mod slo_watch;
+#[cfg(feature = "full")]
 pub mod top;
+#[cfg(feature = "full")]
 pub mod webhooks;
+#[cfg(feature = "full")]
 pub mod workflow;
 
 use std::future::Future;

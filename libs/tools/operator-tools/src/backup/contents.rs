@@ -90,6 +90,14 @@ impl Contents {
     pub(super) fn not_included(&self) -> String {
         let needs = [
             (
+                !self.rows.contains_key(&Service::Distributor),
+                "webhooks and reports, if you have any",
+            ),
+            (
+                !self.rows.contains_key(&Service::Workflow),
+                "workflows, if you have any",
+            ),
+            (
                 self.is_closed,
                 "the installation's secret (SECRET, or `secret` in the data folder): API keys and the audit log need it",
             ),
@@ -126,6 +134,14 @@ mod tests {
         let mut contents = Contents::default();
         keys.iter().for_each(|key| contents.add_key(key));
         contents
+    }
+
+    #[test]
+    fn a_service_without_rows_is_named() {
+        let mut contents = of(&["note"]);
+        contents.add_rows(Service::Workflow, 3);
+        let text = contents.not_included();
+        assert!(text.contains("- webhooks") && !text.contains("- workflows"), "{text}");
     }
 
     #[test]

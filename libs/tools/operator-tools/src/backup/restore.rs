@@ -23,7 +23,7 @@ use super::{Args, Part, Progress, REQUEST_TIMEOUT, with_retries};
 use crate::screen;
 
 const HOW_TO_START: &str =
-    "start it with FOR_RESTORE=1, as `dronedispatch --kv-only` does, or leave it out with `--parts`";
+    "start it with FOR_RESTORE=1, as the full build's `dronedispatch --kv-only` does, or leave it out with `--parts`";
 const IS_OPEN: &str = "the backup is of a closed installation, and this one is open to everybody. Start it with --secure or \
     SECURE=1, and with the secret of the saved installation";
 

@@ -4,17 +4,17 @@ use city_store::Status;
 use http_client::Credentials;
 
 use super::finding::Finding;
+use super::place::Place;
 use crate::gateway::Gateway;
 
 const ADVICE: &str = "correct the key `zones_config`, or replace it with `dronedispatch city set FILE…`; \
                       deleting the key returns to the gateways' settings";
 
 /// Requests the city's status from a gateway, or from lb if no gateway's port is published.
-pub(super) async fn examine(host: &str, running: &[(&str, u16)], credentials: &Credentials) -> Option<Finding> {
-    let port_of = |wanted: &str| running.iter().find(|(name, _)| *name == wanted).map(|(_, port)| *port);
-    let port = port_of("gateway").or_else(|| port_of("lb"))?;
+pub(super) async fn examine(place: Place<'_>, running: &[(&str, u16)], credentials: &Credentials) -> Option<Finding> {
+    let url = place.url_or_lb("gateway", running)?;
     let request = async || {
-        let server = Gateway::with_credentials(&format!("http://{host}:{port}"), credentials)?;
+        let server = Gateway::with_credentials(&url, credentials)?;
         server.get::<Status>("/zones/status").await
     };
     Some(match request().await {
@@ -61,7 +61,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let running = [("lb", listener.local_addr().unwrap().port())];
         tokio::spawn(async move { axum::serve(listener, router).await });
-        let finding = examine("127.0.0.1", &running, &Credentials::default()).await.unwrap();
+        let finding = examine(Place::Host("127.0.0.1"), &running, &Credentials::default())
+            .await
+            .unwrap();
         assert_eq!((finding.state, finding.found.as_str()), (State::Ill, problem));
     }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::finding::Finding;
+use super::place::Place;
 use crate::compose;
 
 /// The oldest Compose that supports `compose.yml` (profiles need 1.28).
@@ -28,9 +29,16 @@ pub(super) struct Container {
 }
 
 /// Runs all checks.
-pub(super) fn examine(data_dir: &Path) -> Vec<Finding> {
+pub(super) fn examine(data_dir: &Path, place: Place<'_>) -> Vec<Finding> {
     let meminfo = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let mut findings = vec![docker(), compose_version(), memory(&meminfo), disk(data_dir)];
+    let mut findings = match place {
+        Place::Host(_) => vec![docker(), compose_version()],
+        Place::Compose => vec![Finding::ok(
+            "compose",
+            "in a container: Docker and published ports are not checked",
+        )],
+    };
+    findings.extend([memory(&meminfo), disk(data_dir)]);
     findings.extend(
         stdout_of(Command::new("timedatectl").args(["show", "--property=NTPSynchronized", "--value"]))
             .map(|text| clock(&text)),

@@ -6,6 +6,7 @@ mod etcd;
 mod finding;
 mod machine;
 mod nodes;
+mod place;
 mod project;
 mod security;
 mod services;
@@ -22,6 +23,7 @@ use serde::Serialize;
 use service::auth::ClientArgs;
 
 pub use self::finding::{Finding, State};
+use self::place::Place;
 use self::project::Project;
 use self::services::Probes;
 use crate::ports::PortBase;
@@ -35,9 +37,9 @@ const ILL: u8 = 1;
 /// Finds the system that runs in one process as well as the one in containers. Exit code: 0 all is well, perhaps with hints; 1 something has to be mended.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Args {
-    /// Where the services listen
-    #[arg(long, env = "DOCTOR_HOST", default_value = "127.0.0.1", value_name = "ADDRESS")]
-    pub host: String,
+    /// Where the services listen; by default 127.0.0.1, or in a container of compose.yml the other containers
+    #[arg(long, env = "DOCTOR_HOST", value_name = "ADDRESS")]
+    pub host: Option<String>,
 
     /// Which ports
     #[command(flatten)]
@@ -70,20 +72,27 @@ pub fn main(args: &Args) -> ExitCode {
 }
 
 async fn examine(args: &Args) -> anyhow::Result<u8> {
-    let mut findings = machine::examine(&args.data_dir);
+    let place = Place::of(args.host.as_deref());
+    let mut findings = machine::examine(&args.data_dir, place);
     let containers = machine::containers();
     findings.extend(Project::here().and_then(|project| project.examine(&containers)));
-    if compose::words().is_some() {
-        findings.extend(taken::examine(&args.host, &containers));
+    if let Place::Host(host) = place
+        && compose::words().is_some()
+    {
+        findings.extend(taken::examine(host, &containers));
     }
     findings.extend(security::examine(&args.data_dir, &args.client.tls, &containers));
     let credentials = args.client.credentials()?;
-    let probes = Probes::ask(&args.host, args.port_base.known()?, containers, &credentials).await?;
+    let probes = Probes::ask(place, args.port_base.known()?, containers, &credentials).await?;
     findings.extend(probes.findings());
     findings.extend(probes.unchecked_nodes());
-    findings.extend(security::open_ports(&args.host, &probes.running()).await);
-    findings.extend(city::examine(&args.host, &probes.running(), &credentials).await);
-    findings.extend(creators::examine(&args.host, &probes.running(), &credentials).await);
+    match place {
+        Place::Host(host) => findings.extend(security::open_ports(host, &probes.running()).await),
+        // Which ports are published cannot be seen from inside.
+        Place::Compose => findings.extend(services::spares_in_compose(&credentials).await),
+    }
+    findings.extend(city::examine(place, &probes.running(), &credentials).await);
+    findings.extend(creators::examine(place, &probes.running(), &credentials).await);
     let state = findings.iter().map(|finding| finding.state).max().unwrap_or(State::Ok);
     let diagnosis = Diagnosis { state, findings };
     let text = if args.json {

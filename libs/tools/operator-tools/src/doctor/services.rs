@@ -1,7 +1,8 @@
 //! Checks the services: which ones listen, which are ready, and which only wait for another one.
 //!
 //! Each service is asked at its published port, which is the same with compose.yml and with `dronedispatch up`. For
-//! ports that containers do not publish, Docker's health checks are used.
+//! ports that containers do not publish, Docker's health checks are used. Inside a container, the others are
+//! asked by name.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,15 +10,20 @@ use std::time::Duration;
 use http_client::{Credentials, Error};
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
 
 use super::finding::Finding;
 use super::machine::Container;
 use super::nodes;
+use super::place::Place;
 use crate::gateway;
 use crate::ports::{self, Port};
 
 /// How long a port may take to answer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+/// RabbitMQ's port in its container.
+const BROKER_PORT: u16 = 5_672;
 
 /// A service and what it needs.
 struct Service {
@@ -120,6 +126,7 @@ pub(super) struct Probes {
     answers: Vec<(&'static str, u16, Answer)>,
     containers: Vec<Container>,
     cluster: Option<Value>,
+    is_in_compose: bool,
 }
 
 /// The body of `/ready`.
@@ -140,9 +147,9 @@ impl Probes {
     /// Asks all services.
     ///
     /// # Errors
-    /// If `host` cannot be part of a URL.
+    /// If the host cannot be part of a URL.
     pub(super) async fn ask(
-        host: &str,
+        place: Place<'_>,
         port_base: u16,
         mut containers: Vec<Container>,
         credentials: &Credentials,
@@ -151,18 +158,16 @@ impl Probes {
         let client = gateway::client(credentials, ASK_TIMEOUT);
         let mut answers = Vec::new();
         for service in &SERVICES {
-            let port = service.port.number(port_base);
-            answers.push((service.name, port, ask(&client, &format!("http://{host}:{port}")).await));
+            let port = place.port(service.port, port_base);
+            answers.push((service.name, port, ask(&client, place, service.name, port).await));
         }
-        let kvfront = SERVICES.iter().find(|service| service.name == "kvfront");
-        let cluster = match kvfront.map(|service| format!("http://{host}:{}", service.port.number(port_base))) {
-            Some(url) => nodes::ask(&gateway::Gateway::with_credentials(&url, credentials)?).await,
-            None => None,
-        };
+        let kvfront = place.url("kvfront", place.port(ports::KVFRONT, port_base));
+        let cluster = nodes::ask(&gateway::Gateway::with_credentials(&kvfront, credentials)?).await;
         Ok(Self {
             answers,
             containers,
             cluster,
+            is_in_compose: place == Place::Compose,
         })
     }
 
@@ -233,7 +238,7 @@ impl Probes {
         );
         findings.extend(self.nodes());
         if !is_up && self.containers.is_empty() {
-            let advice = "`cargo run --release`, or `docker compose up -d --build --scale gateway=3`";
+            let advice = "`cargo run --release`, or `docker compose up -d --build`";
             findings.push(Finding::hint("system", "nothing runs, and the ports are free", advice));
         }
         findings
@@ -320,7 +325,7 @@ impl Probes {
         let hosts: BTreeSet<_> = nodes
             .filter_map(|node| Some(node["url"].as_str()?.rsplit_once(':')?.0))
             .collect();
-        self.containers.is_empty() && hosts.len() > 1
+        !self.is_in_compose && self.containers.is_empty() && hosts.len() > 1
     }
 
     /// Whether this is a kvstore that a change of the ring has removed, or is removing.
@@ -393,8 +398,12 @@ fn is_well(status: &str) -> bool {
 }
 
 fn second(container: &Container) -> Finding {
-    let (service, found) = (&container.service, format!("{}: {}", container.name, container.status));
-    if is_well(&container.status) {
+    let found = format!("{}: {}", container.name, container.status);
+    second_finding(&container.service, found, is_well(&container.status))
+}
+
+fn second_finding(service: &str, found: String, is_well: bool) -> Finding {
+    if is_well {
         Finding::ok(service, found)
     } else {
         Finding::ill(
@@ -405,10 +414,16 @@ fn second(container: &Container) -> Finding {
     }
 }
 
-/// No service needs the broker, so its absence is only a hint.
 fn broker(container: &Container) -> Finding {
-    let found = format!("{}: {}", container.name, container.status);
-    if is_well(&container.status) {
+    broker_finding(
+        format!("{}: {}", container.name, container.status),
+        is_well(&container.status),
+    )
+}
+
+/// No service needs the broker, so its absence is only a hint.
+fn broker_finding(found: String, is_well: bool) -> Finding {
+    if is_well {
         Finding::ok("rabbitmq", found)
     } else {
         Finding::hint(
@@ -419,7 +434,26 @@ fn broker(container: &Container) -> Finding {
     }
 }
 
-async fn ask(client: &http_client::Client, base: &str) -> Answer {
+/// The broker and the second kvfront as a container sees them. On the host, Docker reports on them.
+pub(super) async fn spares_in_compose(credentials: &Credentials) -> [Finding; 2] {
+    let found = |port: u16, is_well: bool| format!("port {port}: {}", if is_well { "ready" } else { "not ready" });
+    let connected = timeout(ASK_TIMEOUT, TcpStream::connect(("rabbitmq", BROKER_PORT))).await;
+    let listens = matches!(connected, Ok(Ok(_)));
+    let client = gateway::client(credentials, ASK_TIMEOUT);
+    let port = Place::Compose.port(ports::KVFRONT, 0);
+    let is_ready = ask(&client, Place::Compose, SECONDS[0], port).await == Answer::Ready;
+    [
+        broker_finding(found(BROKER_PORT, listens), listens),
+        second_finding(SECONDS[0], found(port, is_ready), is_ready),
+    ]
+}
+
+async fn ask(client: &http_client::Client, place: Place<'_>, service: &str, port: u16) -> Answer {
+    // A stopped container loses its name. Without a network the look-up then hangs, which must not pass for a hung service.
+    if place == Place::Compose && !matches!(timeout(ASK_TIMEOUT, lookup_host((service, port))).await, Ok(Ok(_))) {
+        return Answer::Nobody;
+    }
+    let base = place.url(service, port);
     let answer = match client.get(format!("{base}/ready")).send().await {
         Ok(answer) => answer,
         Err(error) if error.is_handshake() => return Answer::NotReady(error.to_string()),
@@ -474,6 +508,7 @@ impl Probes {
             answers: SERVICES.iter().map(answer).collect(),
             containers,
             cluster,
+            is_in_compose: false,
         }
     }
 }

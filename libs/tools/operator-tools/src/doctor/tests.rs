@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::machine::Container;
+use super::place::Place;
 use super::services::{Answer, Probes};
 use super::{Diagnosis, Finding, State};
 use crate::ring::examples::{ring, waiting};
@@ -215,7 +216,7 @@ async fn serve(router: Router) -> u16 {
 
 /// The finding for the service `gateway`, whose port is the port base.
 async fn asked(port: u16) -> Finding {
-    let findings = Probes::ask("127.0.0.1", port, Vec::new(), &Default::default())
+    let findings = Probes::ask(Place::Host("127.0.0.1"), port, Vec::new(), &Default::default())
         .await
         .unwrap()
         .findings();

@@ -16,6 +16,12 @@ const UPDATE_SETTINGS: &str = "\
 Each kvfront must have these settings before its next start; none needs a restart now. With old ones it may not find the ring,
 or take wiped nodes for a new, empty cluster. Only `dronedispatch up` needs no update.";
 
+/// In the URL of the node that compose.yml has in a profile.
+const FOURTH_CONTAINER: &str = "://kvstore_d:";
+const KEEP_PROFILE: &str = "\
+and keep this profile there, beside any others, or `up` and `down` leave kvstore_d out:
+  COMPOSE_PROFILES=four-nodes";
+
 /// What became of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -180,6 +186,13 @@ impl Report {
         } else if self.outcome == Some(Outcome::Completed) || (self.outcome.is_none() && status.number > 1) {
             steps.push(UPDATE_SETTINGS.to_owned());
             steps.push(format!("  BACKENDS={}\n  RF={}", self.backends, status.rf));
+            steps.push(format!(
+                "With Compose, put them in the file .env as:\n  KV_BACKENDS={}\n  RF={}",
+                self.backends, status.rf
+            ));
+            if status.nodes.iter().any(|node| node.url.contains(FOURTH_CONTAINER)) {
+                steps.push(KEEP_PROFILE.to_owned());
+            }
         }
         steps
     }

@@ -122,7 +122,9 @@ async fn a_change_is_followed_through_a_restart_to_what_comes_next() {
          You can switch off a now. Nodes inside `dronedispatch up` stop only with it.\n\
          Each kvfront must have these settings before its next start; none needs a restart now. With old ones it may not find the ring,\n\
          or take wiped nodes for a new, empty cluster. Only `dronedispatch up` needs no update.\n  \
-         BACKENDS=b=http://b:9000,c=http://c:9000,d=http://d:9000\n  RF=2\n"
+         BACKENDS=b=http://b:9000,c=http://c:9000,d=http://d:9000\n  RF=2\n\
+         With Compose, put them in the file .env as:\n  \
+         KV_BACKENDS=b=http://b:9000,c=http://c:9000,d=http://d:9000\n  RF=2\n"
     );
     let json = json!(report);
     assert_eq!(

@@ -1,13 +1,18 @@
-//! Starts the distributor and the workflow service, which the rest of the system can do without.
+//! The full build: all tools, and the distributor and the workflow service, which the rest of the system can do without.
 
+use std::path::Path;
+
+pub(crate) use ::{dispatch_bench, kv_bench};
+pub(crate) use operator_tools::{audit, backup, certs, doctor, receive, slo, slo_watch, top, webhooks, workflow};
 use service::net::BindError;
 use service::{Running, Shutdown};
 use tokio::net::TcpListener;
 
-use super::{Layer, Services, door, settings};
+use super::{DISTRIBUTOR_DB, SECRETS_KEY, WORKFLOW_DB};
 use crate::cli::UpArgs;
 use crate::ports::{ServiceListeners, url};
 use crate::status;
+use crate::system::{Layer, Services, door, settings};
 
 /// The paths below `/api/v1` that lead to the workflow service. The others lead to the distributor.
 const WORKFLOW_PATHS: [&str; 5] = [
@@ -18,6 +23,14 @@ const WORKFLOW_PATHS: [&str; 5] = [
     "/metrics/performance",
 ];
 
+/// What this build lacks.
+pub(crate) const NOTICE: Option<&str> = None;
+
+/// This build can use any data folder.
+pub(crate) fn check_data_dir(_: &Path) -> anyhow::Result<()> {
+    Ok(())
+}
+
 impl Services<'_> {
     fn distributor_settings(&self, args: &UpArgs) -> anyhow::Result<distributor::Config> {
         let file = |name: &str| args.data_dir.join(name).into_os_string();
@@ -25,8 +38,8 @@ impl Services<'_> {
             "distributor",
             [
                 ("--kv-url", self.kv_url.into()),
-                ("--db-file", file("distributor.db")),
-                ("--secrets-key-file", file("distributor.key")),
+                ("--db-file", file(DISTRIBUTOR_DB)),
+                ("--secrets-key-file", file(SECRETS_KEY)),
             ],
         )?;
         // `dronedispatch receive` and the user's own programs run on this machine. Customers do not get this default, and an
@@ -47,7 +60,7 @@ impl Services<'_> {
         args: &UpArgs,
         distributor: Option<&str>,
         own: &str,
-    ) -> anyhow::Result<workflow::Config> {
+    ) -> anyhow::Result<::workflow::Config> {
         // Services that call back have no certificate, and only lb lets them in without one.
         let own = if self.access.tls().is_mutual() {
             self.lb_url
@@ -57,13 +70,12 @@ impl Services<'_> {
         let mut services = vec![format!("gateway={}", self.lb_url), format!("workflow={own}/api/v1")];
         services.extend(distributor.map(|url| format!("distributor={url}/api/v1")));
         let file = |name: &str| args.data_dir.join(name).into_os_string();
-        let mut config: workflow::Config = settings(
+        let mut config: ::workflow::Config = settings(
             "workflow",
             [
-                ("--db-file", file("workflow.db")),
+                ("--db-file", file(WORKFLOW_DB)),
                 ("--kv-url", self.kv_url.into()),
-                // One key for both services, so that there is one file to back up.
-                ("--secrets-key-file", file("distributor.key")),
+                ("--secrets-key-file", file(SECRETS_KEY)),
             ],
         )?;
         // Services that the user configured take precedence, because the first entry for a name wins.
@@ -74,7 +86,7 @@ impl Services<'_> {
     }
 
     /// Starts the optional services, unless their ports are taken. Returns lb's routes to them.
-    pub(super) fn start_optional(
+    pub(crate) fn start_optional(
         &self,
         args: &UpArgs,
         distributor: Result<TcpListener, BindError>,
@@ -120,7 +132,7 @@ impl Services<'_> {
                 layer.start("workflow", |stop| {
                     Box::pin(without_failing(
                         "workflow",
-                        workflow::run(config, listener, stop.clone()),
+                        ::workflow::run(config, listener, stop.clone()),
                         stop,
                     ))
                 });
@@ -131,7 +143,7 @@ impl Services<'_> {
     }
 
     /// Starts the optional services beside the KV alone, where they only accept a restore. Also returns their addresses, for people.
-    pub(super) fn start_for_restore(
+    pub(crate) fn start_for_restore(
         &self,
         args: &UpArgs,
         listeners: ServiceListeners,

@@ -1,0 +1,67 @@
+//! Where the services are: on one host, or each in a container of the network that `doctor` itself runs in.
+
+use crate::ports::{self, Port};
+
+/// Set to `1` by compose.yml in the containers of the services.
+const IN_COMPOSE: &str = "IN_COMPOSE";
+/// In its own container, every program has its default port, which is its offset from this one.
+const CONTAINER_PORT_BASE: u16 = 8_000;
+
+/// How the services are addressed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Place<'a> {
+    /// By their published ports on this host.
+    Host(&'a str),
+    /// By their names in compose.yml.
+    Compose,
+}
+
+impl<'a> Place<'a> {
+    /// The host that the user has named, or else the surroundings of this process.
+    pub(super) fn of(host: Option<&'a str>) -> Self {
+        match host {
+            Some(host) => Self::Host(host),
+            None if std::env::var_os(IN_COMPOSE).is_some_and(|value| value == "1") => Self::Compose,
+            None => Self::Host("127.0.0.1"),
+        }
+    }
+
+    pub(super) fn port(self, port: Port, port_base: u16) -> u16 {
+        match self {
+            Self::Host(_) => port.number(port_base),
+            // A kvstore's default port is the same as kvfront's.
+            Self::Compose if ports::KVSTORES.contains(&port) => self.port(ports::KVFRONT, port_base),
+            Self::Compose => CONTAINER_PORT_BASE + port.offset,
+        }
+    }
+
+    pub(super) fn url(self, service: &str, port: u16) -> String {
+        match self {
+            Self::Host(host) => format!("http://{host}:{port}"),
+            Self::Compose => format!("http://{service}:{port}"),
+        }
+    }
+
+    /// The URL of a service that runs, or else that of lb, which leads to it.
+    pub(super) fn url_or_lb(self, service: &str, running: &[(&str, u16)]) -> Option<String> {
+        let find = |wanted: &str| running.iter().find(|(name, _)| *name == wanted);
+        let (name, port) = find(service).or_else(|| find("lb"))?;
+        Some(self.url(name, *port))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn containers_are_asked_by_name_at_their_own_ports() {
+        let url = |place: Place<'_>, name: &str, port| place.url(name, place.port(port, 7_000));
+        assert_eq!(
+            url(Place::Compose, "kvstore_b", ports::KVSTORES[1]),
+            "http://kvstore_b:9000"
+        );
+        assert_eq!(url(Place::Compose, "drone", ports::DRONE), "http://drone:8200");
+        assert_eq!(url(Place::of(Some("a")), "drone", ports::DRONE), "http://a:7200");
+    }
+}
