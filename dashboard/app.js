@@ -1,7 +1,7 @@
 // The main module. Events of the stream go into the store. From there the tables are updated about once a second, and
 // the map in each frame.
 
-import { onAddress } from "/dashboard/address.js";
+import { isShown, onAddress } from "/dashboard/address.js";
 import { currentCity, noteCityMarker } from "/dashboard/city-feed.js";
 import { byId, setAttribute, setText } from "/dashboard/dom.js";
 import { Filters } from "/dashboard/filters.js";
@@ -28,6 +28,7 @@ import { inTurn, takeTurn } from "/dashboard/turns.js";
 
 const TABLES_EVERY_MS = 400; // orders and fleet alternate, because both in one frame would make the map stutter
 const PROMISES_EVERY_MS = 800;
+const UNSEEN_FRAME_MS = 100; // while another view covers the map, frames only work off the events
 const OFFLINE_AFTER_MS = 3000;
 const SILENCE_MAX_MS = 4000;
 const OLDER_ORDERS_MS = 10_000; // how often older orders are fetched for a status filter
@@ -186,7 +187,8 @@ function frame(nowMs) {
   frameMs = nowMs;
   map.frame(nowMs);
   takeTurn();
-  requestAnimationFrame(frame);
+  if (isShown("live")) requestAnimationFrame(frame);
+  else setTimeout(() => requestAnimationFrame(frame), UNSEEN_FRAME_MS);
 }
 
 function showAll() {

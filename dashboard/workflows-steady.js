@@ -42,11 +42,14 @@ export function steadily(update) {
 const banner = byId("trouble");
 const bannerSpace = () => banner.offsetHeight && banner.getBoundingClientRect().bottom - banner.previousElementSibling.getBoundingClientRect().bottom;
 let knownSpace = bannerSpace();
-new ResizeObserver(() => {
+function followBanner() {
   const [control, grown] = [pointedAt(), bannerSpace() - knownSpace];
   knownSpace += grown;
   if (control) putBack(control, control.getBoundingClientRect().top - grown);
-}).observe(banner);
+}
+// A ResizeObserver alone is too late: if anything measures the page first, the next frame begins by taking `:hover` from the moved control.
+new MutationObserver(followBanner).observe(banner, { childList: true, characterData: true, subtree: true });
+new ResizeObserver(followBanner).observe(banner);
 
 /** A function that reads, and shows the newest response steadily. */
 export const live = (read, show) => newestOnly(read, (response) => steadily(() => show(response)));
