@@ -69,8 +69,8 @@ async fn an_announced_order_is_assigned_and_told() {
     let mut told = bus.subscribe(&Topic::broadcast(keys::DELIVERY_STATUS_QUEUE), 10).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    // Rounds are rare here, so a quick assignment must be due to the announcement.
-    let config: Config = try_parse_from(["dispatcher", "--kv-url", &kv.url, "--assigner-tick-ms", "5000"]).unwrap();
+    // The next periodic round comes after the deadline, so an assignment must be due to the announcement.
+    let config: Config = try_parse_from(["dispatcher", "--kv-url", &kv.url, "--assigner-tick-ms", "60000"]).unwrap();
     let running = tokio::spawn(dispatcher::run(
         config,
         listener,
@@ -91,10 +91,8 @@ async fn an_announced_order_is_assigned_and_told() {
         .unwrap();
     let record = store_order(&kv, "0190-1");
     let body = serde_json::to_vec(&DeliveryRequest::of(&record)).unwrap();
-    let started = Instant::now();
     bus.publish(&orders, body.into()).await.unwrap();
     let message = tokio::time::timeout(DEADLINE, told.next()).await.unwrap().unwrap();
-    assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
     let status: DeliveryStatusChanged = serde_json::from_slice(&message.body).unwrap();
     assert_eq!(
         (status.kind, status.delivery_id.as_str()),

@@ -32,6 +32,9 @@ mod export;
 mod first_ring;
 pub mod front;
 pub mod fronts;
+#[cfg(test)]
+#[path = "../../tests/idle_clock.rs"]
+mod idle_clock;
 mod key_space;
 mod locks;
 pub mod metrics;

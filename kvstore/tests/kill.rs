@@ -255,10 +255,14 @@ async fn a_sweep_survives_kill_9() {
     assert_eq!(reply.records, SWEPT_RECORDS);
     // It is killed as soon as it has dropped something, twice. Then it may finish.
     for kills_left in [2, 1, 0] {
-        let (before, deadline) = (reply.records, Instant::now() + PATIENCE);
+        let (before, mut deadline) = (reply.records, Instant::now() + PATIENCE);
         while reply.stale_partitions > 0 && (kills_left == 0 || reply.records == before) {
             assert!(Instant::now() < deadline, "the sweep does not advance: {reply:?}");
+            let left = reply.stale_partitions;
             reply = ask_ring(&running, None).await;
+            if reply.stale_partitions < left {
+                deadline = Instant::now() + PATIENCE;
+            }
         }
         running.kill().await;
         running = start(&db_file).await;

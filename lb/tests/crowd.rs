@@ -90,6 +90,7 @@ async fn within<T>(what: &str, work: impl Future<Output = T>) -> T {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn others_are_served_beside_many_idle_and_slow_connections() {
     let (idle_count, slow_count) = crowd();
     let gateway = Gateway::start(Router::new().fallback(any(|| async { "ok" }))).await;

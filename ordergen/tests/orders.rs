@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
+#[path = "../../tests/idle_clock.rs"]
+mod idle_clock;
+
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -200,6 +203,7 @@ async fn a_rate_limit_is_obeyed() {
 
 #[tokio::test]
 async fn attempts_are_bounded() {
+    idle_clock::start();
     let (addr, book) = server(|_| StatusCode::BAD_GATEWAY.into_response()).await;
     let shutdown = Shutdown::new();
     let stop = shutdown.clone();
@@ -241,7 +245,9 @@ async fn a_server_that_hangs_up_is_tried_again_and_the_stop_is_prompt() {
     }
     // From here on nobody listens.
     drop(listener);
-    let stopped = Instant::now();
+    // Only waits count from here on, not the speed of the machine.
+    tokio::time::pause();
+    let stopped = tokio::time::Instant::now();
     stop.stop();
     let summary = tokio::time::timeout(PATIENCE, running).await.unwrap().unwrap().unwrap();
     assert_eq!((summary.accepted, summary.unfinished), (0, 1));

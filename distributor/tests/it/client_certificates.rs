@@ -113,11 +113,16 @@ impl Shop {
 }
 
 fn openssl_key(options: &[&str]) -> KeyPair {
-    let output = Command::new("openssl").arg("genpkey").args(options).output().unwrap();
+    let output = Command::new("openssl")
+        .arg("genpkey")
+        .args(options)
+        .output()
+        .expect("openssl must be installed");
     KeyPair::from_pem(&String::from_utf8(output.stdout).unwrap()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl"]
 async fn each_kind_of_key_is_presented_until_it_is_removed() {
     let server = Shop::start().await;
     let distributor = Distributor::start_with(&server.flags().each_ref().map(String::as_str)).await;

@@ -102,15 +102,12 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs OpenSSH"]
 async fn a_file_has_its_name_only_when_it_is_complete() {
-    if !Path::new(SFTP_SERVER).exists() {
-        assert!(
-            std::env::var_os("CI").is_none_or(|value| value != "true"),
-            "CI must not skip this: install the Debian package openssh-sftp-server"
-        );
-        eprintln!("SKIPPED: {SFTP_SERVER} is missing (Debian package openssh-sftp-server)");
-        return;
-    }
+    assert!(
+        Path::new(SFTP_SERVER).exists(),
+        "{SFTP_SERVER} is missing (Debian package openssh-sftp-server)"
+    );
     let (port, host_key) = ssh_server().await;
     let distributor = Distributor::start().await;
     let inbox = tempfile::tempdir().unwrap();

@@ -155,7 +155,7 @@ async fn lists_are_exact_after_an_upgrade_and_while_rows_change() {
     let mut distributor = Distributor::start().await;
     distributor.kill().await;
     if distributor.postgres.is_some() {
-        let url = Server::shared().unwrap().new_database();
+        let url = Server::shared().expect("PostgreSQL must be installed").new_database();
         let tls = tls::client_config(None).unwrap();
         Database::postgres(&url, "distributor", EARLIER, tls).await.unwrap();
         distributor.postgres = Some(url);

@@ -18,8 +18,9 @@ fn file(bytes: &[u8]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs OpenSSH"]
 async fn a_file_arrives_byte_for_byte() {
-    let Some(sshd) = Sshd::start().await else { return };
+    let sshd = Sshd::start().await;
     let (distributor, mail_server) = with_mail().await;
     let (shop, log) = (Receiver::start().await, Receiver::start().await);
     let secret = distributor

@@ -150,8 +150,9 @@ async fn folder_of(distributor: &Distributor, id: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs OpenSSH"]
 async fn servers_and_buckets_get_the_preferred_format_in_folders_by_date() {
-    let Some(server) = Sshd::start().await else { return };
+    let server = Sshd::start().await;
     let distributor = Distributor::start().await;
     store_orders(&distributor);
     let store = register_bucket(&distributor).await;

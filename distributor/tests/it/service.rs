@@ -39,7 +39,8 @@ impl Distributor {
     }
 
     pub(crate) async fn start_with(flags: &[&str]) -> Self {
-        let postgres = std::env::var_os("TEST_POSTGRES").map(|_| Server::shared().unwrap().new_database());
+        let postgres = std::env::var_os("TEST_POSTGRES")
+            .map(|_| Server::shared().expect("PostgreSQL must be installed").new_database());
         Self::start_on(postgres, flags).await
     }
 

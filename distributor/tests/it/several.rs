@@ -13,8 +13,9 @@ use super::receiver::Receiver;
 use super::service::Distributor;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn events_are_sent_once_and_one_takes_over_from_the_other() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let mut first = Distributor::start_on(Some(server.new_database()), &["--allow-nets=127.0.0.0/8"]).await;
     let second = first.another().await;
     let receiver = Receiver::start().await;
@@ -59,8 +60,9 @@ async fn events_are_sent_once_and_one_takes_over_from_the_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn each_tick_of_a_schedule_gives_one_report() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let first = Distributor::start_on(Some(server.new_database()), &["--allow-nets=127.0.0.0/8"]).await;
     let _second = first.another().await;
     let receiver = Receiver::start().await;

@@ -9,8 +9,9 @@ use super::sshd::Sshd;
 const REGISTER: &str = "/destinations/register";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs OpenSSH"]
 async fn each_kind_of_key_logs_in_and_folders_are_made() {
-    let Some(server) = Sshd::start().await else { return };
+    let server = Sshd::start().await;
     let distributor = Distributor::start().await;
     let absolute = format!("{}/from/root/", server.home().display());
     let cases: [(&[&str], &[&str], &str, &str); 7] = [
@@ -43,8 +44,9 @@ async fn each_kind_of_key_logs_in_and_folders_are_made() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs OpenSSH"]
 async fn unusable_keys_and_folders_say_why() {
-    let Some(server) = Sshd::start().await else { return };
+    let server = Sshd::start().await;
     let distributor = Distributor::start().await;
     let (host_key, key) = (
         server.scan(&["-t", "ecdsa"]).await,
@@ -70,7 +72,7 @@ async fn unusable_keys_and_folders_say_why() {
         );
     }
 
-    let other_key = Sshd::start().await.unwrap().scan(&[]).await;
+    let other_key = Sshd::start().await.scan(&[]).await;
     std::fs::write(server.home().join("file"), "").unwrap();
     for (name, path, host_key, why) in [
         ("imposter", "/~", &other_key, "another key than host_key"),

@@ -25,17 +25,12 @@ async fn output(command: &mut Command) -> String {
 }
 
 impl Sshd {
-    /// A server with an Ed25519, an ECDSA and an RSA key. None if OpenSSH is not installed.
-    pub(crate) async fn start() -> Option<Self> {
-        if !Path::new(SSHD).exists() {
-            let is_ci = std::env::var_os("CI").is_some_and(|value| value == "true");
-            assert!(
-                !is_ci,
-                "CI must not skip this: install the Debian package openssh-server"
-            );
-            println!("SKIPPED: {SSHD} is missing (Debian package openssh-server)");
-            return None;
-        }
+    /// A server with an Ed25519, an ECDSA and an RSA key.
+    pub(crate) async fn start() -> Self {
+        assert!(
+            Path::new(SSHD).exists(),
+            "{SSHD} is missing (Debian package openssh-server)"
+        );
         let user = output(Command::new("id").arg("-un")).await.trim().to_owned();
         if user == "root" {
             // As root, sshd needs the folder that its service would make.
@@ -66,7 +61,7 @@ impl Sshd {
                 tokio::spawn(async move { sshd.wait().await });
             }
         });
-        Some(server)
+        server
     }
 
     async fn keygen(&self, name: &str, options: &[&str]) -> PathBuf {

@@ -282,8 +282,13 @@ async fn each_tenant_keeps_its_distributions_for_its_own_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn changes_reach_the_other_distributors_of_a_database() {
-    let one = Distributor::start_on(Some(Server::shared().unwrap().new_database()), &[]).await;
+    let one = Distributor::start_on(
+        Some(Server::shared().expect("PostgreSQL must be installed").new_database()),
+        &[],
+    )
+    .await;
     let two = one.another().await;
     let submits_with = async |status: u16| {
         let submitted = async || {

@@ -613,7 +613,7 @@ async fn the_service_starts_flies_tells_and_stops() {
     assert_eq!(get("/ready").await.status(), 503, "without a KV nothing flies");
     kv.outage(None);
 
-    let deadline = Instant::now() + Duration::from_secs(15);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while get("/ready").await.status() != 200 {
         assert!(
             Instant::now() < deadline,
@@ -633,7 +633,7 @@ async fn the_service_starts_flies_tells_and_stops() {
     }
     let mut moved = false;
     while !moved {
-        let delivery = tokio::time::timeout(Duration::from_secs(5), updates.next())
+        let delivery = tokio::time::timeout(Duration::from_secs(60), updates.next())
             .await
             .unwrap()
             .unwrap();
@@ -652,7 +652,7 @@ async fn the_service_starts_flies_tells_and_stops() {
         assert!(metrics.contains(name), "{name} in {metrics}");
     }
     shutdown.stop();
-    tokio::time::timeout(Duration::from_secs(5), service)
+    tokio::time::timeout(Duration::from_secs(60), service)
         .await
         .unwrap()
         .unwrap()

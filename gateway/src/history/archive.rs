@@ -287,8 +287,9 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs PostgreSQL"]
     async fn a_restricted_user_keeps_the_orders_in_the_schema_that_an_administrator_made() {
-        let Some(server) = Server::shared() else { return };
+        let server = Server::shared().expect("PostgreSQL must be installed");
         let admin = server.new_database();
         server.administer(
             &admin,
@@ -301,9 +302,10 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs PostgreSQL"]
     async fn a_released_archive_gets_the_indexes_and_still_serves_released_gateways() {
         const RELEASED: Migrations = Migrations(&[include_str!("../../migrations/0001_archive.sql")]);
-        let Some(server) = Server::shared() else { return };
+        let server = Server::shared().expect("PostgreSQL must be installed");
         let url = server.new_database();
         let connect_released = || Database::postgres(&url, SCHEMA, RELEASED, client_config(None).unwrap());
         connect_released().await.unwrap();
@@ -326,11 +328,12 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs PostgreSQL and PgBouncer"]
     async fn it_works_behind_pgbouncer_and_a_missing_table_is_a_neutral_500() {
-        let Some(server) = Server::shared() else { return };
-        let Some(pooler) = server.pooler("default_pool_size = 1") else {
-            return;
-        };
+        let server = Server::shared().expect("PostgreSQL must be installed");
+        let pooler = server
+            .pooler("default_pool_size = 1")
+            .expect("PgBouncer must be installed");
         let url = pooler.url(&server.new_database());
         let (archive, id) = store_and_find(&url).await;
         assert_eq!(

@@ -226,10 +226,11 @@ async fn whatever_happens_the_counts_are_those_of_the_list() {
             }
             now += dice.random_range(0..60);
             let changed = std::mem::take(&mut world.changed);
+            let listed = world.listed();
             for (number, tally) in gateways.iter_mut().enumerate() {
                 world.changed.clone_from(&changed);
                 let counts = world.refresh(tally, now).await.unwrap();
-                assert_eq!(counts, world.listed(), "seed {seed}, step {step}, gateway {number}");
+                assert_eq!(counts, listed, "seed {seed}, step {step}, gateway {number}");
             }
             // One gateway restarts.
             gateways[dice.random_range(0..3)] = Tally::default();

@@ -126,20 +126,23 @@ async fn the_key_is_written_in_the_batch_of_the_order_and_again_by_a_retry() {
 
 #[tokio::test]
 async fn a_search_says_so_until_the_old_orders_are_indexed() {
+    crate::idle_clock::start();
     let world = World::start().await;
     let mut old: Vec<String> = (0..1_100).map(|n| old_order(&world.kv, n, "old")).collect();
     old.reverse();
     let (_, early) = search(&world, "old", "").await;
     assert_eq!(early["complete"], false);
     assert!(early["warnings"][0].as_str().unwrap().contains("still being indexed"));
-    let is_indexed = async || world.kv.with(|store| store.keys("index:").len()) == old.len();
-    world.until("they are indexed", is_indexed).await;
+    // The gateway rests in proportion to its work, so this can take longer than `World::until` allows.
+    let is_indexed = async || (world.kv.with(|store| store.keys("index:").len()) == old.len()).then_some(());
+    service::testing::eventually("they are indexed", is_indexed).await;
     assert_eq!(ids(&world, "old", "&limit=1000").await, old);
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn archived_orders_are_merged_with_those_in_the_kv() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let (url, reference) = (server.new_database(), "'); -- ü".repeat(100));
     let kv = FakeKv::start().await;
     let mut all: Vec<String> = (0..7).rev().map(|n| old_order(&kv, n, &reference)).collect();

@@ -1,7 +1,7 @@
 //! One or more gateways on one KV.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bus::InProcess;
 use gateway::Config;
@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use service::{Shutdown, settings};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// Longest wait for anything.
 const DEADLINE: Duration = Duration::from_secs(10);

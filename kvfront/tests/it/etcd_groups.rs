@@ -10,10 +10,10 @@ use crate::watch::{Event, Events};
 
 const KEYS: usize = 40;
 
-fn started(flags: &[&str]) -> Option<Etcd> {
-    let mut etcd = Etcd::new(1)?;
+fn started(flags: &[&str]) -> Etcd {
+    let mut etcd = Etcd::new(1).expect("etcd must be installed");
     etcd.start(flags);
-    Some(etcd)
+    etcd
 }
 
 async fn front(etcd: &Etcd, flags: &[&str]) -> Client {
@@ -55,8 +55,9 @@ fn revisions(changes: &[Event]) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_watcher_resumes_after_any_change_of_a_shared_revision() {
-    let Some(etcd) = started(&[]) else { return };
+    let etcd = started(&[]);
     let client = front(&etcd, &[]).await;
     let changes = put_all(&client).await;
     assert!(revisions(&changes) < KEYS);
@@ -73,8 +74,9 @@ async fn a_watcher_resumes_after_any_change_of_a_shared_revision() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn swaps_of_two_kvfronts_succeed_and_fail_one_by_one() {
-    let Some(etcd) = started(&[]) else { return };
+    let etcd = started(&[]);
     let (one, other) = (front(&etcd, &[]).await, front(&etcd, &[]).await);
     put_all(&one).await;
     let swap = |new: &'static str| move |n| json!({ "op": "cas", "old": n, "new": new });
@@ -89,18 +91,18 @@ async fn swaps_of_two_kvfronts_succeed_and_fail_one_by_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_group_beyond_the_limits_of_etcd_is_sent_call_by_call() {
     for limit in ["--max-txn-ops=8", "--max-request-bytes=600"] {
-        let Some(etcd) = started(&[limit]) else { return };
+        let etcd = started(&[limit]);
         put_all(&front(&etcd, &[]).await).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_full_quota_stops_groups_too() {
-    let Some(etcd) = started(&["--quota-backend-bytes=2000000"]) else {
-        return;
-    };
+    let etcd = started(&["--quota-backend-bytes=2000000"]);
     let client = front(&etcd, &[]).await;
     let put = |_| json!({ "op": "put", "value": "x".repeat(5_000) });
     for _ in 0..1_000 {
@@ -113,8 +115,9 @@ async fn a_full_quota_stops_groups_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn existing_data_gets_shared_revisions_only_once_the_operator_allows_them() {
-    let Some(etcd) = started(&[]) else { return };
+    let etcd = started(&[]);
     let is_grouped = async |flags: &[&str]| revisions(&put_all(&front(&etcd, flags).await).await) < KEYS;
     assert!(!is_grouped(&["--backends-group-writes", "0"]).await);
     assert!(!is_grouped(&[]).await, "an older kvfront may be watching");

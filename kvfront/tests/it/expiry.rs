@@ -108,8 +108,9 @@ async fn on_older_kvstores_the_collection_expires_values() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn on_etcd_values_and_locks_expire_once_somebody_watches() {
-    let Some(mut etcd) = Etcd::new(1) else { return };
+    let mut etcd = Etcd::new(1).expect("etcd must be installed");
     etcd.start(&[]);
     let client = Client::on(&etcd.backends(), &NO_COLLECTION).await;
     client.until_ready().await;

@@ -1,12 +1,13 @@
 //! Nodes that are silent, mute, skewed or broken: stand-ins around the real acceptor.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use register::Key;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 use crate::stand_in::{Mood, StandIn};
 use crate::support::{Client, Cluster, DEADLINE, eventually, until};
@@ -45,8 +46,9 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
     assert_eq!(client.value("x").await, Some(json!(1)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
+    crate::idle_clock::start();
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     for (i, node) in nodes.iter().enumerate() {
@@ -199,8 +201,9 @@ async fn broken_nodes_are_no_answer() {
     assert_eq!(client.get("/ready").await.0, 200, "a quorum is there");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn what_queues_up_travels_together() {
+    crate::idle_clock::start();
     let (nodes, addrs) = StandIn::three().await;
     let client = Client::ready(&addrs, &[]).await;
     let ops: Vec<_> = (0..500)

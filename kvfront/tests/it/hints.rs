@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use crate::speed;
 use crate::support::{Client, Cluster, eventually, metric, until};
 
 async fn hints_are_delivered(cluster: &Cluster) {
@@ -16,18 +17,21 @@ async fn hints_are_delivered(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_home_that_was_away_gets_what_it_missed() {
-    let mut cluster = Cluster::start().await;
+    // The periodic repair must not do the work of the hints.
+    let flags = ["--repair-every-sec=86400"];
+    let mut cluster = Cluster::with(3, &flags).await;
     // A second kvfront flushes the same hints at the same time: doing it twice is doing it once.
-    let other = Client::ready(&cluster.addrs(), &[]).await;
+    let other = Client::ready(&cluster.addrs(), &flags).await;
     let keys: Vec<_> = (0..30).map(|i| format!("k:{i}")).collect();
     for key in &keys {
         cluster.client.put(key, json!("before")).await;
     }
     cluster.stores[0].stop().await;
     for key in &keys {
-        let asked = Instant::now();
-        cluster.client.put(key, json!("meanwhile")).await;
-        assert!(asked.elapsed() < Duration::from_secs(2), "{:?}", asked.elapsed());
+        cluster
+            .client
+            .put_once(key, json!("meanwhile"), Duration::from_secs(2))
+            .await;
         assert_eq!(cluster.client.value(key).await, Some(json!("meanwhile")));
     }
     let waiting = eventually("hints are seen", || async {
@@ -53,7 +57,7 @@ async fn a_home_that_was_away_gets_what_it_missed() {
         Some(())
     })
     .await;
-    assert!(back.elapsed() < Duration::from_secs(5), "{:?}", back.elapsed());
+    speed::check_time("the handoff", back.elapsed(), Duration::from_secs(5));
     hints_are_delivered(&cluster).await;
     for key in &keys {
         assert_eq!(cluster.client.value(key).await, Some(json!("meanwhile")));

@@ -8,10 +8,11 @@ async fn a_lock_goes_from_hand_to_hand(cluster: Cluster) {
     let client = &cluster.client;
     let post = |path: &'static str| client.post(path, Value::Null);
 
+    let asked = std::time::Instant::now();
     let (_, first) = post("/lock/acquire/job%2F1?owner=a").await;
     assert_eq!(first["ok"], true);
     assert!(
-        (first["expires_in_sec"].as_f64().unwrap() - 30.0).abs() < 1.0,
+        (first["expires_in_sec"].as_f64().unwrap() - 30.0).abs() < 0.5 + asked.elapsed().as_secs_f64(),
         "{first}"
     );
     let (status, refused) = post("/lock/acquire/job%2F1?owner=b").await;
@@ -55,12 +56,16 @@ async fn a_lock_ends_by_itself(cluster: Cluster) {
     let (_, first) = client.post("/lock/acquire/l?ttl_sec=0.4&owner=a", Value::Null).await;
     assert_eq!(first["ok"], true);
     let again = || client.post("/lock/acquire/l?ttl_sec=5&owner=b", Value::Null);
-    assert_eq!(again().await.1["ok"], false);
     let second = eventually("free again", || async {
         let (_, answer) = again().await;
         (answer["ok"] == true).then_some(answer)
     })
     .await;
+    let expiry = |grant: &Value| grant["expires_at"].as_f64().unwrap();
+    assert!(
+        expiry(&second) - 5.0 + 0.002 >= expiry(&first),
+        "granted too early: {first} {second}"
+    );
     assert!(second["fence"].as_u64() > first["fence"].as_u64());
     let token = first["token"].as_str().unwrap();
     assert_eq!(

@@ -17,6 +17,8 @@ mod expiry;
 mod faults;
 mod following;
 mod hints;
+#[path = "../../../tests/idle_clock.rs"]
+mod idle_clock;
 mod kv;
 mod lock_holders;
 mod lock_waits;
@@ -33,6 +35,8 @@ mod ring_reads;
 mod ring_requests;
 mod ring_support;
 mod scans_and_batches;
+#[path = "../../../tests/speed.rs"]
+mod speed;
 mod stand_in;
 mod starting;
 mod support;

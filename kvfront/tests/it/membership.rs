@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 use register::Standing;
 use serde_json::json;
 
+use crate::speed;
 use crate::support::{Client, Cluster, eventually, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_start_takes_one_missing_node_as_it_comes() {
     let begun = Instant::now();
     let mut cluster = Cluster::without_the_last(3, &[]).await;
-    assert!(begun.elapsed() < Duration::from_secs(3), "{:?}", begun.elapsed());
+    speed::check_time("the first start", begun.elapsed(), Duration::from_secs(3));
     for n in 0..20 {
         cluster.client.put(&format!("k{n}"), json!(n)).await;
     }

@@ -93,10 +93,9 @@ async fn random_calls(client: &Client) -> Vec<Answer> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn the_same_calls_get_the_same_answers() {
-    let Some(theirs) = Cluster::on_etcd(&[]).await else {
-        return;
-    };
+    let theirs = Cluster::on_etcd(&[]).await;
     let ours = Cluster::start().await;
     let (ours, theirs) = tokio::join!(random_calls(&ours.client), random_calls(&theirs.client));
     for (call, (ours, theirs)) in ours.iter().zip(&theirs).enumerate() {
@@ -105,10 +104,9 @@ async fn the_same_calls_get_the_same_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
-    let Some(cluster) = Cluster::on_etcd(&["--quota-backend-bytes=4000000"]).await else {
-        return;
-    };
+    let cluster = Cluster::on_etcd(&["--quota-backend-bytes=4000000"]).await;
     let (client, etcd) = (&cluster.client, cluster.etcd.as_ref().unwrap());
     let mut written = 0;
     let (status, refusal) = loop {
@@ -148,8 +146,8 @@ async fn a_full_quota_is_named_and_writes_go_on_once_it_is_mended() {
 }
 
 /// One member with the user `kv`, who may use the namespace `own`.
-fn etcd_with_user(flags: &[&str]) -> Option<Etcd> {
-    let mut etcd = Etcd::new(1)?;
+fn etcd_with_user(flags: &[&str]) -> Etcd {
+    let mut etcd = Etcd::new(1).expect("etcd must be installed");
     etcd.start(flags);
     for command in [
         "user add root:root",
@@ -161,7 +159,7 @@ fn etcd_with_user(flags: &[&str]) -> Option<Etcd> {
     ] {
         etcd.control(&command.split(' ').collect::<Vec<_>>()).unwrap();
     }
-    Some(etcd)
+    etcd
 }
 
 /// The log-ins that a member has had since its start.
@@ -174,9 +172,10 @@ async fn log_ins(etcd: &Etcd) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn watchers_share_one_log_in_also_after_a_restart() {
     const WATCHERS: usize = 40;
-    let Some(mut etcd) = etcd_with_user(&[]) else { return };
+    let mut etcd = etcd_with_user(&[]);
     let user = ["--backends-user=kv", "--backends-pass=secret"];
     let client = Client::on(&format!("{}/own", etcd.backends()), &user).await;
     client.until_ready().await;
@@ -209,8 +208,9 @@ async fn watchers_share_one_log_in_also_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_failure_that_a_retry_would_meet_again_is_no_503() {
-    let Some(mut etcd) = Etcd::new(1) else { return };
+    let mut etcd = Etcd::new(1).expect("etcd must be installed");
     etcd.start(&["--max-request-bytes=10000"]);
     let client = Client::on(&etcd.backends(), &[]).await;
     client.until_ready().await;
@@ -234,10 +234,9 @@ async fn a_failure_that_a_retry_would_meet_again_is_no_503() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_user_needs_rights_only_for_its_namespace() {
-    let Some(etcd) = etcd_with_user(&["--bcrypt-cost=4"]) else {
-        return;
-    };
+    let etcd = etcd_with_user(&["--bcrypt-cost=4"]);
     let run = |command: &str| etcd.control(&command.split(' ').collect::<Vec<_>>()).unwrap();
     let front = async |namespace, password| {
         Client::on(

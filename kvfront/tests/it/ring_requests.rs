@@ -159,10 +159,9 @@ async fn a_change_that_waits_for_a_node_of_another_cluster_advises_abandoning() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn etcd_has_no_ring_to_change() {
-    let Some(cluster) = Cluster::on_etcd(&[]).await else {
-        return;
-    };
+    let cluster = Cluster::on_etcd(&[]).await;
     assert_rejected(&put_ring(&cluster.client, &json!({"rf": 3})).await, 404, "etcd");
     assert_rejected(&cluster.client.delete("/ring/change").await, 404, "etcd");
 }

@@ -22,6 +22,8 @@ use service::metrics::Metrics;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
+use crate::speed;
+
 /// Makes two tests of each function that takes a [`Cluster`]: one on our own nodes, one on etcd.
 macro_rules! on_both_engines {
     ($($test:ident),* $(,)?) => {$(
@@ -34,10 +36,10 @@ macro_rules! on_both_engines {
             }
 
             #[tokio::test(flavor = "multi_thread")]
+            #[ignore = "needs etcd"]
             async fn on_etcd() {
-                if let Some(cluster) = Cluster::on_etcd(&[]).await {
-                    super::$test(cluster).await;
-                }
+                let cluster = Cluster::on_etcd(&[]).await;
+                super::$test(cluster).await;
             }
         }
     )*};
@@ -45,7 +47,7 @@ macro_rules! on_both_engines {
 pub(crate) use on_both_engines;
 
 /// Nothing here may take longer.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
+pub(crate) const DEADLINE: Duration = speed::HUNG_AFTER;
 
 /// Polls until the condition gives a value.
 pub(crate) async fn eventually<T, Fut: Future<Output = Option<T>>>(
@@ -396,6 +398,15 @@ impl Client {
         body
     }
 
+    /// Writes a value; must succeed at the first attempt, and in the benchmark within `limit`.
+    pub(crate) async fn put_once(&self, key: &str, value: Value, limit: Duration) {
+        let asked = std::time::Instant::now();
+        let path = format!("/kv/{}", kv_api::encode_key(key));
+        let (status, body) = self.put_raw(&path, json!({ "value": value }).to_string()).await;
+        assert_eq!((status, &body["ok"]), (200, &json!(true)), "{body}");
+        speed::check_time("a write", asked.elapsed(), limit);
+    }
+
     /// Reads a value; `None` when it is not there.
     pub(crate) async fn value(&self, key: &str) -> Option<Value> {
         let (status, body) = self.get(&format!("/kv/{}", kv_api::encode_key(key))).await;
@@ -437,18 +448,17 @@ impl Cluster {
         Self::with(3, &[]).await
     }
 
-    /// `None` without an installed etcd.
-    pub(crate) async fn on_etcd(etcd_flags: &[&str]) -> Option<Self> {
-        let mut etcd = Etcd::new(3)?;
+    pub(crate) async fn on_etcd(etcd_flags: &[&str]) -> Self {
+        let mut etcd = Etcd::new(3).expect("etcd must be installed");
         etcd.start(etcd_flags);
         let client = Client::on(&etcd.backends(), &[]).await;
         client.until_ready().await;
-        Some(Self {
+        Self {
             stores: Vec::new(),
             client,
             etcd: Some(etcd),
             dir: None,
-        })
+        }
     }
 
     /// A further kvfront, once it is ready.

@@ -418,10 +418,9 @@ async fn a_scan_meanwhile_shows_every_key_that_stays_exactly_once(mut cluster: C
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn on_etcd_an_expiry_needs_no_reader_and_a_lost_past_is_a_gap() {
-    let Some(cluster) = Cluster::on_etcd(&[]).await else {
-        return;
-    };
+    let cluster = Cluster::on_etcd(&[]).await;
     let client = Client::on(
         &cluster.etcd.as_ref().unwrap().backends(),
         &["--collect-every-sec", "0.1"],

@@ -67,16 +67,21 @@ async fn nothing_ambiguous_reaches_a_gateway() {
 #[tokio::test]
 async fn heads_may_come_in_drops_but_not_for_ever() {
     let gateway = answers(OK, Arc::default()).await;
-    let lb = Lb::start_with(&[gateway], &[], |parts| {
-        parts.timeouts.request_head = Duration::from_millis(300);
-    })
-    .await;
+    let lb = Lb::start(&[gateway], &["--lb-request-head-sec", "3600"]).await;
     let mut stream = TcpStream::connect(lb.addr).await.unwrap();
     for byte in b"GET / HTTP/1.1\r\nHost: x\r\n\r\n" {
         stream.write_all(&[*byte]).await.unwrap();
         tokio::task::yield_now().await;
     }
     assert!(read_until(&mut stream, "\r\n\r\nok").await.starts_with("HTTP/1.1 200 "));
+
+    let lb = Lb::start_with(&[gateway], &[], |parts| {
+        parts.timeouts.request_head = Duration::from_millis(300);
+    })
+    .await;
+    let mut stream = TcpStream::connect(lb.addr).await.unwrap();
+    stream.write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+    read_until(&mut stream, "\r\n\r\nok").await;
     // The next head stays incomplete, although a byte arrives from time to time.
     let (mut reads, mut writes) = stream.into_split();
     let drip = tokio::spawn(async move {

@@ -85,9 +85,11 @@ async fn heads_are_as_large_as_the_settings_say() {
 #[tokio::test]
 async fn an_idle_connection_and_a_slow_head_end_when_the_settings_say() {
     let gateway = gateway().await;
-    let flags = ["--lb-keep-alive-sec", "0.1", "--lb-request-head-sec", "0.1"];
+    let flags = ["--lb-keep-alive-sec", "0.1", "--lb-request-head-sec", "3600"];
     let lb = Lb::start(&[gateway.addr], &flags).await;
     assert_eq!(lb.raw("").await, "", "closed without a word");
+    let flags = ["--lb-keep-alive-sec", "3600", "--lb-request-head-sec", "0.1"];
+    let lb = Lb::start(&[gateway.addr], &flags).await;
     assert!(lb.raw("GET / HTTP/1.1\r\nHost:").await.starts_with("HTTP/1.1 408 "));
 }
 

@@ -89,7 +89,12 @@ impl Lb {
             task,
         };
         if !gateways.is_empty() {
-            until("lb is ready", async || lb.get("/ready").await.status() == 200).await;
+            // With a short keep-alive, lb may close the connection before the request is sent.
+            let ready = || lb.client.get(format!("{}/ready", lb.base)).send();
+            until("lb is ready", async || {
+                ready().await.is_ok_and(|response| response.status() == 200)
+            })
+            .await;
         }
         lb
     }

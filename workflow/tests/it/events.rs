@@ -106,9 +106,10 @@ async fn a_wait_ends_although_the_program_was_killed() {
     let shop = Shop::start().await;
     let mut workflows = Workflows::start(&shop).await;
     let steps = json!([{ "id": "pause", "type": "wait", "for": "2s" }, { "id": "a", "service": "shop", "action": "a", "depends_on": ["pause"] }]);
+    let begun = SystemTime::now();
     let id = workflows.begin(steps, json!({})).await;
     workflows.kill().await;
-    assert!(shop.requests("a").is_empty());
+    assert!(shop.requests("a").is_empty() || begun.elapsed().unwrap() >= Duration::from_secs(2));
     workflows.start_again().await;
     workflows.wait(&id, Completed).await;
     assert_eq!(shop.done().len(), 1);

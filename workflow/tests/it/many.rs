@@ -101,8 +101,9 @@ async fn many_are_started_shown_cancelled_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn several_services_share_one_postgresql_database() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let shop = Shop::start().await;
     let url = Some(server.new_database());
     let both = [

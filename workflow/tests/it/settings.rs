@@ -35,8 +35,9 @@ async fn run_once(file: &Path, variables: &[(&str, &str)]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn db_variables_name_a_postgresql_server() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let (url, socket, dir) = (server.new_database(), server.socket(), tempfile::tempdir().unwrap());
     let variables = [
         ("DB_HOST", socket.parent().unwrap().to_str().unwrap()),

@@ -38,6 +38,8 @@ pub(crate) enum Answer {
     Bytes(&'static str, Vec<u8>),
     /// Does it, and answers this after a while.
     Slowly(Duration, Value),
+    /// Does it, and answers this after [`Shop::release`].
+    Held(Value),
 }
 
 #[derive(Debug, Default)]
@@ -53,6 +55,7 @@ pub(crate) struct Shop {
     books: Arc<Mutex<Books>>,
     address: SocketAddr,
     is_open: watch::Sender<bool>,
+    is_released: watch::Sender<bool>,
 }
 
 impl Shop {
@@ -62,6 +65,7 @@ impl Shop {
             books: Arc::default(),
             address: listener.local_addr().unwrap(),
             is_open: watch::Sender::new(true),
+            is_released: watch::Sender::new(false),
         };
         let router = Router::new().fallback(serve).with_state(shop.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
@@ -81,6 +85,11 @@ impl Shop {
     /// Answers everybody with 503, or stops doing that.
     pub(crate) fn open(&self, is_open: bool) {
         self.is_open.send_replace(is_open);
+    }
+
+    /// Lets every [`Answer::Held`] finish.
+    pub(crate) fn release(&self) {
+        self.is_released.send_replace(true);
     }
 
     pub(crate) fn requests(&self, path: &str) -> Vec<Request> {
@@ -142,12 +151,18 @@ async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: Head
             write(Some(result.clone()));
             axum::Json(result).into_response()
         }
-        Answer::Slowly(after, result) => {
+        Answer::Slowly(_, ref result) | Answer::Held(ref result) => {
+            let result = result.clone();
+            let mut is_released = shop.is_released.subscribe();
             write(None);
             // It goes on although the client may hang up.
             let (books, kept) = (Arc::clone(&shop.books), result.clone());
             let doing = tokio::spawn(async move {
-                tokio::time::sleep(after).await;
+                if let Answer::Slowly(after, _) = answer {
+                    tokio::time::sleep(after).await;
+                } else {
+                    is_released.wait_for(|is_released| *is_released).await.unwrap();
+                }
                 books.lock().unwrap().done.insert(key, Some(kept));
             });
             doing.await.unwrap();

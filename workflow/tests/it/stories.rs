@@ -1,7 +1,5 @@
 //! Workflows that go well, and services that do not at once.
 
-use std::time::Duration;
-
 use reqwest::Method;
 use serde_json::{Value, json};
 use service::testing::eventually;
@@ -116,9 +114,8 @@ async fn what_cannot_run_is_refused_and_not_stored() {
 async fn steps_without_dependencies_run_at_the_same_time() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    let slow = || Answer::Slowly(Duration::from_secs(2), json!({}));
     for name in ["a", "b", "c"] {
-        shop.answer(name, [slow()]);
+        shop.answer(name, [Answer::Held(json!({}))]);
     }
     let step =
         |name: &str, before: Value| json!({ "id": name, "service": "shop", "action": name, "depends_on": before });
@@ -135,6 +132,7 @@ async fn steps_without_dependencies_run_at_the_same_time() {
     })
     .await;
     assert!(shop.done().is_empty(), "none waited for another");
+    shop.release();
     workflows.wait(&id, Completed).await;
     assert_eq!(shop.requests("d").len(), 1);
 }

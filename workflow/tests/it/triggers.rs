@@ -47,8 +47,9 @@ async fn patterns(workflows: &Workflows) -> Vec<Option<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn several_services_start_each_tick_once_across_versions() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let (shop, database) = (Shop::start().await, Some(server.new_database()));
     let mut services = Vec::new();
     for _ in 0..3 {

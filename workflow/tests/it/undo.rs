@@ -1,7 +1,5 @@
 //! What was done is taken back when a later step fails.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use service::testing::eventually;
 use workflow_api::StepStatus;
@@ -50,7 +48,7 @@ async fn the_last_thing_is_undone_first_and_each_once() {
 async fn an_effect_that_comes_after_the_timeout_is_undone_too() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("charge", [Answer::Slowly(Duration::from_secs(4), json!({ "id": 7 }))]);
+    shop.answer("charge", [Answer::Held(json!({ "id": 7 }))]);
     let mut charge = step("charge", &[]);
     charge["timeout"] = json!("300ms");
     charge["retry"] = json!({ "max_attempts": 1 });
@@ -58,6 +56,8 @@ async fn an_effect_that_comes_after_the_timeout_is_undone_too() {
     eventually("it was asked", async || shop.requests("charge").first().cloned()).await;
     // It may be too late to cancel it, as the workflow may be turning back already.
     workflows.post(&format!("/workflows/{id}/cancel")).await;
+    eventually("it was asked again", async || shop.requests("charge").get(1).cloned()).await;
+    shop.release();
     eventually("it has ended", async || {
         workflows.details(&id).await.workflow.completed_at
     })

@@ -16,10 +16,7 @@ impl World {
     /// What must hold at every moment.
     pub(crate) fn check(&self) {
         let mut flown = BTreeMap::new();
-        for key in self.kv.keys(keys::DELIVERY_PREFIX) {
-            let Some(Ok(record)) = self.kv.value(&key).map(serde_json::from_value::<Delivery>) else {
-                continue;
-            };
+        for record in self.kv.open_deliveries() {
             if record.status.has_drone() {
                 let before = flown.insert(record.drone_id.clone(), record.id.clone());
                 assert!(
@@ -30,12 +27,7 @@ impl World {
                 );
             }
             let open = self.kv.value(&keys::open(&record.id)).is_some();
-            assert!(
-                open || !record.status.is_open(),
-                "{} is {:?} without an open entry",
-                record.id,
-                record.status
-            );
+            assert!(open, "{} is {:?} without an open entry", record.id, record.status);
         }
         let mut held = BTreeMap::new();
         for drone in self.fleet() {
@@ -73,9 +65,7 @@ impl World {
                         _ => holder.is_some() && self.engine.status_of(&record.id).is_some(),
                     }
         };
-        let open = (self.kv.keys(keys::DELIVERY_PREFIX).into_iter())
-            .filter_map(|key| serde_json::from_value::<Delivery>(self.kv.value(&key)?).ok())
-            .filter(|record| record.status.is_open());
+        let open = self.kv.open_deliveries().into_iter();
         let mut before = self.unbound.borrow_mut();
         let mut now_unbound = BTreeMap::new();
         for record in open.filter(|record| !is_bound(record)) {
@@ -85,7 +75,7 @@ impl World {
                 for_sec <= UNBOUND_MAX_SEC,
                 "for {for_sec} s nobody minds {record:?}: {fleet:?}"
             );
-            now_unbound.insert(record.id, since);
+            now_unbound.insert(record.id.clone(), since);
         }
         *before = now_unbound;
     }

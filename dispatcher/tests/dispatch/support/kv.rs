@@ -6,10 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 use dispatcher::clock::Clock;
 use dispatcher::store::Store;
+use domain::delivery::Delivery;
+use domain::drone::Drone;
 use domain::keys;
 use kv_api::{LockAnswer, RawValue};
 use kv_client::{BatchOp, KvError, OpResult, Page, Swap, Version, Versioned};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::clock::ManualClock;
@@ -26,6 +28,9 @@ pub(crate) enum CrashMode {
 #[derive(Default)]
 struct Inner {
     entries: BTreeMap<String, (Value, u64)>,
+    /// The entries that are valid deliveries and drones. Every step checks all of them, so they are parsed only when written.
+    deliveries: BTreeMap<String, Arc<Delivery>>,
+    drones: BTreeMap<String, Drone>,
     locks: BTreeMap<String, (String, f64)>,
     counter: u64,
     /// Writes per key.
@@ -77,12 +82,21 @@ impl MemoryKv {
     }
 
     pub(crate) fn keys(&self, prefix: &str) -> Vec<String> {
-        self.lock()
-            .entries
-            .keys()
-            .filter(|key| key.starts_with(prefix))
-            .cloned()
-            .collect()
+        self.lock().keys(prefix).cloned().collect()
+    }
+
+    pub(super) fn delivery(&self, id: &str) -> Option<Arc<Delivery>> {
+        self.lock().deliveries.get(&keys::delivery(id)).cloned()
+    }
+
+    pub(super) fn open_deliveries(&self) -> Vec<Arc<Delivery>> {
+        let inner = self.lock();
+        let open = inner.deliveries.values().filter(|record| record.status.is_open());
+        open.cloned().collect()
+    }
+
+    pub(super) fn drones(&self) -> Vec<Drone> {
+        self.lock().drones.values().cloned().collect()
     }
 
     /// The number of writes so far to keys with this prefix.
@@ -112,10 +126,34 @@ impl MemoryKv {
 }
 
 impl Inner {
+    fn keys(&self, prefix: &str) -> impl Iterator<Item = &String> {
+        let keys = self.entries.range(prefix.to_owned()..).map(|(key, _)| key);
+        keys.take_while(move |key| key.starts_with(prefix))
+    }
+
+    fn remove(&mut self, key: &str) {
+        self.entries.remove(key);
+        self.deliveries.remove(key);
+        self.drones.remove(key);
+    }
+
     fn write(&mut self, key: &str, value: Value) -> u64 {
         check_transition(key, self.entries.get(key).map(|(value, _)| value), &value);
         self.counter += 1;
         *self.writes.entry(key.to_owned()).or_default() += 1;
+        self.remove(key);
+        if key.starts_with(keys::DELIVERY_PREFIX)
+            && let Ok(record) = Delivery::deserialize(&value)
+        {
+            self.deliveries.insert(key.to_owned(), Arc::new(record));
+        }
+        // The simulator would write a record under another drone's key to the wrong key.
+        if key.starts_with(keys::DRONE_PREFIX)
+            && let Ok(drone) = Drone::deserialize(&value)
+            && key == keys::drone(&drone.id)
+        {
+            self.drones.insert(key.to_owned(), drone);
+        }
         self.entries.insert(key.to_owned(), (value, self.counter));
         self.counter
     }
@@ -152,7 +190,7 @@ impl Inner {
                 if version.is_some() && current.is_some() && version != current {
                     return OpResult::DeleteRefused { version: current };
                 }
-                self.entries.remove(&key);
+                self.remove(&key);
                 OpResult::Deleted
             }
             BatchOp::Lock { key, ttl_sec, .. } => {
@@ -232,9 +270,8 @@ impl Store for MemoryKv {
             return Err(down());
         }
         let mut keys = inner
-            .entries
-            .keys()
-            .filter(|key| key.starts_with(prefix) && after.is_none_or(|after| key.as_str() > after));
+            .keys(prefix)
+            .filter(|key| after.is_none_or(|after| key.as_str() > after));
         let some: Vec<String> = keys.by_ref().take(limit).cloned().collect();
         let next = keys.next().and(some.last().cloned());
         Ok(Page {

@@ -154,7 +154,7 @@ impl World {
     }
 
     pub(crate) fn delivery(&self, id: &str) -> Delivery {
-        serde_json::from_value(self.kv.value(&keys::delivery(id)).unwrap()).unwrap()
+        Delivery::clone(&self.kv.delivery(id).unwrap())
     }
 
     pub(crate) fn status(&self, id: &str) -> DeliveryStatus {
@@ -174,17 +174,7 @@ impl World {
     }
 
     pub(crate) fn fleet(&self) -> Vec<Drone> {
-        let keys = self.kv.keys(keys::DRONE_PREFIX);
-        keys.iter()
-            .filter_map(|key| {
-                serde_json::from_value::<Drone>(self.kv.value(key)?)
-                    .ok()
-                    .map(|drone| (key, drone))
-            })
-            // A record under another drone's key would be written to the wrong key.
-            .filter(|(key, drone)| **key == keys::drone(&drone.id))
-            .map(|(_, drone)| drone)
-            .collect()
+        self.kv.drones()
     }
 
     /// The fleet moves for one step, and time passes.
@@ -207,10 +197,7 @@ impl World {
         let target = match drone.status {
             DroneStatus::Busy => {
                 let id = drone.current_delivery.as_deref().unwrap_or_default();
-                let record = self.kv.value(&keys::delivery(id));
-                record
-                    .and_then(|record| serde_json::from_value::<Delivery>(record).ok())
-                    .and_then(|record| record.target())
+                self.kv.delivery(id).and_then(|record| record.target())
             }
             DroneStatus::Charging | DroneStatus::Retiring => Some(drone.charge_target(&self.zones)),
             DroneStatus::Idle | DroneStatus::Inactive | DroneStatus::Lost => None,

@@ -57,6 +57,7 @@ async fn a_disk_that_refuses_writes_fails_the_batch_and_nothing_else() {
 
 /// `/dev/full`, the operating system's full disk, takes the place of the next segment.
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_full_disk_under_the_heap_fails_the_batch_and_nothing_else() {
     let bench = Bench::new();
     let store = bench.open().await;

@@ -204,10 +204,10 @@ impl Broker {
             // takes about 12 s longer.
             .env("RUNNING_UNDER_SYSTEMD", "true")
             // Few threads, because several brokers share a small machine, and no port mapper that would outlive the
-            // watchdog.
+            // watchdog. No scheduler busy-waits: on a loaded machine, that costs a time slice for each file operation.
             .env(
                 "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
-                "+S 1:1 +sbwt none -start_epmd false",
+                "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false",
             );
         for (variable, name) in [
             ("RABBITMQ_MNESIA_BASE", "data"),

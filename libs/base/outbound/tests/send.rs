@@ -45,7 +45,8 @@ async fn send(client: &Outbound, method: Method, url: &str) -> Result<Reply, Sen
             http::HeaderValue::from_static("1"),
         )]),
         body: "{}".into(),
-        timeout: Duration::from_millis(500),
+        // Only the request that gets no response may reach its limit.
+        timeout: Duration::from_millis(if url.ends_with("/never") { 500 } else { 60_000 }),
         reply_max_bytes: SHORT_REPLY_BYTES,
     };
     client.send(request).await

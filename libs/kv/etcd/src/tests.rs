@@ -90,7 +90,7 @@ async fn until(cluster: &Cluster, holds: impl Fn(&Health) -> bool) {
 }
 
 async fn size_and_alarm_are_known(denied: Denied) {
-    let Some(mut etcd) = Etcd::new(1) else { return };
+    let mut etcd = Etcd::new(1).expect("etcd must be installed");
     etcd.start(&["--quota-backend-bytes=500000"]);
     let address = proxy(etcd.members[0].client, denied).await;
     let cluster = Cluster::new(vec![address.to_string()], &Security::default());
@@ -120,11 +120,13 @@ async fn size_and_alarm_are_known(denied: Denied) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn size_and_alarm_are_known_without_the_status() {
     size_and_alarm_are_known(&[StatusRequest::PATH]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn size_and_alarm_are_known_without_any_maintenance_call() {
     size_and_alarm_are_known(&[StatusRequest::PATH, AlarmRequest::PATH]).await;
 }

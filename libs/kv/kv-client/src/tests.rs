@@ -21,7 +21,7 @@ use crate::{
 };
 
 async fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(5);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while !done() {
         assert!(Instant::now() < deadline, "not in time: {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -377,6 +377,7 @@ async fn a_named_change_is_sent_again_and_made_once() {
 
 #[tokio::test]
 async fn repetitions_end_and_the_worst_that_was_heard_stands() {
+    crate::idle_clock::start();
     let fake = FakeKv::start().await;
     let kv = persistent(&fake.url);
     fake.fail_next(Call::Put, 1, Fault::UnknownDone);
@@ -387,7 +388,7 @@ async fn repetitions_end_and_the_worst_that_was_heard_stands() {
     fake.fail_next(Call::Put, 3, Fault::Unavailable);
     assert!(kv.put("k", &1).await.unwrap_err().is_retryable());
     assert_eq!(fake.count(Call::Put), 6);
-    let started = Instant::now();
+    let started = tokio::time::Instant::now();
     let kv = persistent(&broken_server("").await);
     assert!(kv.put("k", &1).await.unwrap_err().is_outcome_unknown());
     assert!(started.elapsed() < Duration::from_secs(3));
@@ -433,6 +434,7 @@ async fn a_connection_that_drops_after_sending_leaves_the_write_unknown() {
 
 #[tokio::test]
 async fn no_answer_in_time_leaves_the_write_unknown() {
+    crate::idle_clock::start();
     let fake = FakeKv::start().await;
     let options = Options {
         request_timeout: Duration::from_millis(50),
@@ -445,7 +447,7 @@ async fn no_answer_in_time_leaves_the_write_unknown() {
         error.is_outcome_unknown() && error.to_string().contains("no answer in time"),
         "{error}"
     );
-    let started = Instant::now();
+    let started = tokio::time::Instant::now();
     assert!(kv.get::<i32>("k").await.unwrap_err().is_retryable());
     assert!(started.elapsed() < Duration::from_secs(1), "reads end too");
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bus::testing::Broker;
 use bus::{Bus, PublishError, Rabbit, Topic};
+use futures_util::FutureExt;
 use lapin::options::{QueueDeclareOptions, QueueDeleteOptions};
 use lapin::types::FieldTable;
 use lapin::{Connection, ConnectionProperties};
@@ -32,8 +33,9 @@ async fn blocking(mut broker: Broker, work: impl FnOnce(&mut Broker) + Send + 's
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs RabbitMQ"]
 async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_survive_its_death() {
-    let Some(broker) = own_broker().await else { return };
+    let broker = own_broker().await;
     let shutdown = CancellationToken::new();
     let bus = Rabbit::connect_with_seed(&broker.url, shutdown.clone(), 1).unwrap();
     until("the bus is connected", || bus.connected()).await;
@@ -46,18 +48,16 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
 
     let broker = blocking(broker, Broker::kill).await;
     until("the loss is noticed", || !bus.connected()).await;
-    let start = Instant::now();
     for topic in [&work, &news] {
-        let error = bus.publish(topic, body(0)).await.unwrap_err();
+        let error = bus
+            .publish(topic, body(0))
+            .now_or_never()
+            .expect("no wait")
+            .unwrap_err();
         assert!(matches!(error, PublishError::Unavailable(_)), "{error}");
     }
     // Subscribing does not wait for an absent broker either.
-    let mut late = bus.subscribe(&unread, 10).await;
-    assert!(
-        start.elapsed() < Duration::from_millis(500),
-        "not fast: {:?}",
-        start.elapsed()
-    );
+    let mut late = bus.subscribe(&unread, 10).now_or_never().expect("no wait");
     // An answer to an absent broker neither fails nor hangs.
     timeout(SOON, unanswered.ack()).await.expect("answering does not hang");
     nothing(&mut workers).await;
@@ -137,8 +137,9 @@ async fn a_listener_that_says_nothing_is_left_behind_at_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs RabbitMQ"]
 async fn queues_of_others_are_reported_and_deleted_ones_come_back() {
-    let Some(url) = shared_broker().await else { return };
+    let url = shared_broker().await;
     let other = Connection::connect(url, ConnectionProperties::default()).await.unwrap();
     let channel = other.create_channel().await.unwrap();
     // A queue as another program may have declared it: durable, without arguments.
@@ -179,10 +180,9 @@ async fn queues_of_others_are_reported_and_deleted_ones_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs RabbitMQ"]
 async fn dropping_the_bus_ends_it() {
-    let Some(fixture) = crate::support::Fixture::rabbit("dropping_the_bus_ends_it").await else {
-        return;
-    };
+    let fixture = crate::support::Fixture::rabbit("dropping_the_bus_ends_it").await;
     let mut subscription = fixture.bus.subscribe(&fixture.work(), 10).await;
     let bus: Arc<dyn Bus> = fixture.bus;
     drop(bus);

@@ -22,19 +22,19 @@ macro_rules! on_both {
 
         mod quorum_queues {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "needs RabbitMQ"]
             async fn $promise() {
-                if let Some(fixture) = crate::support::Fixture::quorum(concat!("q_", stringify!($promise))).await {
-                    crate::promises::$promise(fixture).await;
-                }
+                let fixture = crate::support::Fixture::quorum(concat!("q_", stringify!($promise))).await;
+                crate::promises::$promise(fixture).await;
             })*
         }
 
         mod rabbit {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "needs RabbitMQ"]
             async fn $promise() {
-                if let Some(fixture) = crate::support::Fixture::rabbit(stringify!($promise)).await {
-                    crate::promises::$promise(fixture).await;
-                }
+                let fixture = crate::support::Fixture::rabbit(stringify!($promise)).await;
+                crate::promises::$promise(fixture).await;
             })*
         }
     };

@@ -32,17 +32,17 @@ impl Fixture {
         }
     }
 
-    /// A bus over the shared broker of all tests in this binary. `None` if RabbitMQ is not installed.
-    pub(crate) async fn rabbit(name: &'static str) -> Option<Self> {
+    /// A bus over the shared broker of all tests in this binary.
+    pub(crate) async fn rabbit(name: &'static str) -> Self {
         let shutdown = CancellationToken::new();
-        let bus = Rabbit::connect(shared_broker().await?, shutdown.clone()).expect("the URL is right");
+        let bus = Rabbit::connect(shared_broker().await, shutdown.clone()).expect("the URL is right");
         until("the bus is connected", || bus.connected()).await;
-        Some(Self { bus, shutdown, name })
+        Self { bus, shutdown, name }
     }
 
     /// The same with quorum queues, and with a first address that refuses the connection.
-    pub(crate) async fn quorum(name: &'static str) -> Option<Self> {
-        let (shutdown, url) = (CancellationToken::new(), shared_broker().await?);
+    pub(crate) async fn quorum(name: &'static str) -> Self {
+        let (shutdown, url) = (CancellationToken::new(), shared_broker().await);
         let broker = BrokerArgs {
             rabbit_queues: QueueType::Quorum,
             ..BrokerArgs::default()
@@ -55,7 +55,7 @@ impl Fixture {
         )
         .expect("the URLs are right");
         until("the bus is connected", || bus.connected()).await;
-        Some(Self { bus, shutdown, name })
+        Self { bus, shutdown, name }
     }
 
     pub(crate) fn work(&self) -> Topic {
@@ -67,39 +67,31 @@ impl Fixture {
     }
 }
 
-/// The URL of the shared broker, which the first test starts. `None` if RabbitMQ is not installed.
-pub(crate) async fn shared_broker() -> Option<&'static str> {
+/// The URL of the shared broker, which the first test starts.
+pub(crate) async fn shared_broker() -> &'static str {
     // A static is never dropped. The broker ends when its standard input does, which is when this process ends.
-    static SHARED: OnceLock<Option<Broker>> = OnceLock::new();
+    static SHARED: OnceLock<Broker> = OnceLock::new();
     let shared = tokio::task::spawn_blocking(|| SHARED.get_or_init(start_broker))
         .await
         .expect("starting a broker");
-    shared.as_ref().map(|broker| broker.url.as_str())
+    &shared.url
 }
 
-/// A broker for a test that stops it. `None` if RabbitMQ is not installed.
-pub(crate) async fn own_broker() -> Option<Broker> {
+/// A broker for a test that stops it.
+pub(crate) async fn own_broker() -> Broker {
     tokio::task::spawn_blocking(start_broker)
         .await
         .expect("starting a broker")
 }
 
-fn start_broker() -> Option<Broker> {
+fn start_broker() -> Broker {
     // Every test with a broker calls this. The first call sets the logger, and later calls fail, which is fine.
     let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "bus=debug".into());
     let _ = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_test_writer()
         .try_init();
-    if !Broker::installed() {
-        assert!(
-            std::env::var_os("CI").is_none_or(|value| value != "true"),
-            "RabbitMQ is missing, and CI must not skip its tests: install the Debian package rabbitmq-server"
-        );
-        eprintln!("SKIPPED: RabbitMQ is not installed (Debian package rabbitmq-server), so its tests did not run");
-        return None;
-    }
-    Some(Broker::start().expect("RabbitMQ starts"))
+    Broker::start().expect("RabbitMQ starts")
 }
 
 /// Waits until `condition` holds.

@@ -5,7 +5,7 @@ use jobs::faults::{Died, Fault, Transactions};
 use jobs::queue::{NewJob, Outcome, SettleError, Settled, enqueue, settle};
 use jobs::{Database, DbError, Job, Priority, Transaction};
 
-use super::{each_kind, results};
+use super::{Fresh, on_each_kind, results};
 
 const JOBS: usize = 3;
 
@@ -93,31 +93,30 @@ async fn results_after(db: &Database, fault: Fault, at: usize, fenced: bool) -> 
     (db.read(results).await.unwrap(), reached_the_end)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn each_job_has_one_result_wherever_the_program_dies() {
-    for fresh in each_kind().await {
-        for fault in [Fault::DiesBefore, Fault::DiesAfter, Fault::AnswerLost] {
-            for at in 0.. {
-                let (results, reached_the_end) = results_after(&fresh.db, fault, at, true).await;
-                let jobs: Vec<&str> = results.iter().map(|(job, _)| job.as_str()).collect();
-                assert_eq!(jobs, ["job 0", "job 1", "job 2"], "{fault:?} {at}");
-                if reached_the_end {
-                    assert!(at > JOBS, "{at}");
-                    break;
-                }
+async fn each_job_has_one_result_wherever_the_program_dies(fresh: Fresh) {
+    for fault in [Fault::DiesBefore, Fault::DiesAfter, Fault::AnswerLost] {
+        for at in 0.. {
+            let (results, reached_the_end) = results_after(&fresh.db, fault, at, true).await;
+            let jobs: Vec<&str> = results.iter().map(|(job, _)| job.as_str()).collect();
+            assert_eq!(jobs, ["job 0", "job 1", "job 2"], "{fault:?} {at}");
+            if reached_the_end {
+                assert!(at > JOBS, "{at}");
+                break;
             }
         }
     }
 }
 
 /// Without the fence a result is recorded twice, and the test above would notice.
-#[tokio::test(flavor = "multi_thread")]
-async fn without_the_fence_a_lost_answer_doubles_a_result() {
-    for fresh in each_kind().await {
-        let mut most = 0;
-        for at in 0..12 {
-            most = most.max(results_after(&fresh.db, Fault::AnswerLost, at, false).await.0.len());
-        }
-        assert!(most > JOBS);
+async fn without_the_fence_a_lost_answer_doubles_a_result(fresh: Fresh) {
+    let mut most = 0;
+    for at in 0..12 {
+        most = most.max(results_after(&fresh.db, Fault::AnswerLost, at, false).await.0.len());
     }
+    assert!(most > JOBS);
 }
+
+on_each_kind!(
+    each_job_has_one_result_wherever_the_program_dies,
+    without_the_fence_a_lost_answer_doubles_a_result,
+);

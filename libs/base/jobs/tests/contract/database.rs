@@ -4,153 +4,126 @@ use jobs::db::{Migrations, Value};
 use jobs::{Database, DbError, Transaction};
 use service::{Shutdown, Tasks};
 
-use super::{Server, TABLES, each_kind, eventually, open, postgres, results};
+use super::{Fresh, TABLES, eventually, on_each_kind, open, open_with, postgres, results};
 
 fn add(tx: &mut dyn Transaction, job: &str) -> Result<(), DbError> {
     tx.execute("INSERT INTO results VALUES ($1, $2)", &[job.into(), 1.into()])
         .map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_that_fails_changes_nothing() {
-    for fresh in each_kind().await {
-        let db = fresh.db;
-        let refused: Result<(), DbError> = db
-            .write(|tx| {
-                add(tx, "undone")?;
-                Err(DbError::Unexpected("on purpose".to_owned()))
-            })
-            .await;
-        refused.unwrap_err();
-        let refused: Result<(), DbError> = db
-            .write(|tx| {
-                add(tx, "undone")?;
-                tx.execute("INSERT INTO nowhere VALUES (1)", &[]).map(drop)
-            })
-            .await;
-        assert!(matches!(refused, Err(DbError::Unexpected(_))), "{refused:?}");
-        db.write(|tx| add(tx, "kept")).await.unwrap();
-        assert_eq!(db.read(results).await.unwrap(), [("kept".to_owned(), 1)]);
-    }
+async fn a_transaction_that_fails_changes_nothing(fresh: Fresh) {
+    let db = fresh.db;
+    let refused: Result<(), DbError> = db
+        .write(|tx| {
+            add(tx, "undone")?;
+            Err(DbError::Unexpected("on purpose".to_owned()))
+        })
+        .await;
+    refused.unwrap_err();
+    let refused: Result<(), DbError> = db
+        .write(|tx| {
+            add(tx, "undone")?;
+            tx.execute("INSERT INTO nowhere VALUES (1)", &[]).map(drop)
+        })
+        .await;
+    assert!(matches!(refused, Err(DbError::Unexpected(_))), "{refused:?}");
+    db.write(|tx| add(tx, "kept")).await.unwrap();
+    assert_eq!(db.read(results).await.unwrap(), [("kept".to_owned(), 1)]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn statements_without_an_answer_count_as_much_as_others() {
+async fn statements_without_an_answer_count_as_much_as_others(fresh: Fresh) {
     const INSERT: &str = "INSERT INTO results VALUES ($1, $2)";
-    for fresh in each_kind().await {
-        let db = fresh.db;
-        let refused: Result<(), DbError> = db
-            .write(|tx| {
-                tx.send(INSERT, &["undone".into(), 1.into()])?;
-                // Nothing that follows could report its error.
-                tx.send(INSERT, &["no number".into(), Value::Null])
-            })
-            .await;
-        refused.unwrap_err();
-        assert_eq!(db.read(results).await.unwrap(), []);
-        let seen: Result<usize, DbError> = db
-            .write(|tx| {
-                for number in 0..100 {
-                    tx.send(INSERT, &["kept".into(), number.into()])?;
-                }
-                results(tx).map(|found| found.len())
-            })
-            .await;
-        assert_eq!(seen, Ok(100));
-        assert_eq!(db.read(results).await.unwrap().len(), 100);
-    }
+    let db = fresh.db;
+    let refused: Result<(), DbError> = db
+        .write(|tx| {
+            tx.send(INSERT, &["undone".into(), 1.into()])?;
+            // Nothing that follows could report its error.
+            tx.send(INSERT, &["no number".into(), Value::Null])
+        })
+        .await;
+    refused.unwrap_err();
+    assert_eq!(db.read(results).await.unwrap(), []);
+    let seen: Result<usize, DbError> = db
+        .write(|tx| {
+            for number in 0..100 {
+                tx.send(INSERT, &["kept".into(), number.into()])?;
+            }
+            results(tx).map(|found| found.len())
+        })
+        .await;
+    assert_eq!(seen, Ok(100));
+    assert_eq!(db.read(results).await.unwrap().len(), 100);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn values_return_as_they_were_stored() {
-    for fresh in each_kind().await {
-        let text = "quotes ' \" and \\, é, \u{1F681}, $1";
-        let row = fresh
-            .db
-            .write(move |tx| {
-                tx.execute(
-                    "CREATE TABLE kinds (t TEXT, n BIGINT, r DOUBLE PRECISION, gap TEXT)",
-                    &[],
-                )?;
-                // The parameters stand in another order than their numbers say.
-                let values: [Value; 4] = [i64::MIN.into(), text.into(), 0.1.into(), None::<String>.into()];
-                tx.execute("INSERT INTO kinds VALUES ($2, $1, $3, $4)", &values)?;
-                tx.query("SELECT t, n, r, gap FROM kinds WHERE n = $1", &[i64::MIN.into()])
-            })
-            .await
-            .unwrap()
-            .remove(0);
-        assert_eq!(row.by_name::<String>("t").unwrap(), text);
-        assert_eq!(
-            (row.by_name::<i64>("n").unwrap(), row.by_name::<f64>("r").unwrap()),
-            (i64::MIN, 0.1)
-        );
-        assert_eq!(row.by_name::<Option<String>>("gap").unwrap(), None);
-        row.by_name::<i64>("t").unwrap_err();
-    }
+async fn values_return_as_they_were_stored(fresh: Fresh) {
+    let text = "quotes ' \" and \\, é, \u{1F681}, $1";
+    let row = fresh
+        .db
+        .write(move |tx| {
+            tx.execute(
+                "CREATE TABLE kinds (t TEXT, n BIGINT, r DOUBLE PRECISION, gap TEXT)",
+                &[],
+            )?;
+            // The parameters stand in another order than their numbers say.
+            let values: [Value; 4] = [i64::MIN.into(), text.into(), 0.1.into(), None::<String>.into()];
+            tx.execute("INSERT INTO kinds VALUES ($2, $1, $3, $4)", &values)?;
+            tx.query("SELECT t, n, r, gap FROM kinds WHERE n = $1", &[i64::MIN.into()])
+        })
+        .await
+        .unwrap()
+        .remove(0);
+    assert_eq!(row.by_name::<String>("t").unwrap(), text);
+    assert_eq!(
+        (row.by_name::<i64>("n").unwrap(), row.by_name::<f64>("r").unwrap()),
+        (i64::MIN, 0.1)
+    );
+    assert_eq!(row.by_name::<Option<String>>("gap").unwrap(), None);
+    row.by_name::<i64>("t").unwrap_err();
 }
 
 /// Two callers that both look for a row before they store it: the second one finds it.
-#[tokio::test(flavor = "multi_thread")]
-async fn who_comes_second_sees_what_the_first_has_stored() {
-    for fresh in each_kind().await {
-        let db = fresh.db;
-        db.write(|tx| tx.execute("CREATE TABLE keys (key TEXT PRIMARY KEY, owner BIGINT)", &[]))
-            .await
-            .unwrap();
-        let claim = |owner: i64| {
-            let db = db.clone();
-            tokio::spawn(async move {
-                db.write(move |tx| {
-                    if let Some(first) = tx.query_opt("SELECT owner FROM keys WHERE key = 'k'", &[])? {
-                        return Ok(first);
-                    }
-                    tx.execute("INSERT INTO keys VALUES ('k', $1)", &[owner.into()])?;
-                    Ok::<i64, DbError>(owner)
-                })
-                .await
-                .unwrap()
+async fn who_comes_second_sees_what_the_first_has_stored(fresh: Fresh) {
+    let db = fresh.db;
+    db.write(|tx| tx.execute("CREATE TABLE keys (key TEXT PRIMARY KEY, owner BIGINT)", &[]))
+        .await
+        .unwrap();
+    let claim = |owner: i64| {
+        let db = db.clone();
+        tokio::spawn(async move {
+            db.write(move |tx| {
+                if let Some(first) = tx.query_opt("SELECT owner FROM keys WHERE key = 'k'", &[])? {
+                    return Ok(first);
+                }
+                tx.execute("INSERT INTO keys VALUES ('k', $1)", &[owner.into()])?;
+                Ok::<i64, DbError>(owner)
             })
-        };
-        let mut owners = Vec::new();
-        for claimed in (0..20).map(claim).collect::<Vec<_>>() {
-            owners.push(claimed.await.unwrap());
-        }
-        assert!(owners.iter().all(|owner| *owner == owners[0]), "{owners:?}");
+            .await
+            .unwrap()
+        })
+    };
+    let mut owners = Vec::new();
+    for claimed in (0..20).map(claim).collect::<Vec<_>>() {
+        owners.push(claimed.await.unwrap());
     }
+    assert!(owners.iter().all(|owner| *owner == owners[0]), "{owners:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn tables_grow_with_the_program_and_newer_ones_are_refused() {
+async fn tables_grow_with_the_program_and_newer_ones_are_refused(fresh: Fresh) {
     const NEXT: Migrations = Migrations(&[TABLES.0[0], TABLES.0[1], "ALTER TABLE results ADD COLUMN note TEXT"]);
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("jobs.db");
-    let url = Server::shared().map(Server::new_database);
-    let open = async |tables| {
-        let mut opened = vec![Database::sqlite(&file, tables).await];
-        if let Some(url) = &url {
-            opened.push(postgres(url, tables).await);
-        }
-        opened
-    };
-    for db in open(TABLES).await {
-        db.unwrap().write(|tx| add(tx, "old")).await.unwrap();
-    }
-    for db in open(NEXT).await {
-        let db = db.unwrap();
-        let notes = db
-            .read(|tx| tx.query("SELECT job FROM results WHERE note IS NULL", &[]))
-            .await
-            .unwrap();
-        assert_eq!(notes.len(), 1, "the old row is there");
-    }
-    for db in open(TABLES).await {
-        let error = db.unwrap_err().to_string();
-        assert!(
-            error.contains("version 3") && error.contains("newer program"),
-            "{error}"
-        );
-    }
+    fresh.db.write(|tx| add(tx, "old")).await.unwrap();
+    fresh.db.close().await;
+    let db = open_with(&fresh.address, NEXT).await.unwrap();
+    let notes = db
+        .read(|tx| tx.query("SELECT job FROM results WHERE note IS NULL", &[]))
+        .await
+        .unwrap();
+    assert_eq!(notes.len(), 1, "the old row is there");
+    db.close().await;
+    let error = open_with(&fresh.address, TABLES).await.unwrap_err().to_string();
+    assert!(
+        error.contains("version 3") && error.contains("newer program"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -205,24 +178,28 @@ async fn a_scrub_that_fails_has_an_unknown_outcome() {
     assert!(matches!(db.scrub().await, Err(DbError::OutcomeUnknown(_))));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stuck_write_shows_in_the_readiness() {
-    let check = |fresh: super::Fresh| async move {
-        let (db, tasks) = (fresh.db.clone(), Tasks::new(Shutdown::new()));
-        db.watch(&tasks);
-        eventually("ready", async || tasks.readiness().is_ready()).await;
-        let (release, released) = std::sync::mpsc::channel::<()>();
-        let stuck = tokio::spawn(async move { db.write::<_, DbError>(move |_| Ok(released.recv())).await });
-        let is_reported = async || {
-            let report = &tasks.readiness().checks["database"];
-            !report.ok && report.error.as_ref().is_some_and(|error| error.contains("stuck"))
-        };
-        eventually("not ready", is_reported).await;
-        drop(release);
-        stuck.await.unwrap().unwrap().unwrap_err();
-        eventually("ready again", async || tasks.readiness().is_ready()).await;
-        tasks.stop().await;
-        drop(fresh);
+async fn a_stuck_write_shows_in_the_readiness(fresh: Fresh) {
+    let (db, tasks) = (fresh.db.clone(), Tasks::new(Shutdown::new()));
+    db.watch(&tasks);
+    eventually("ready", async || tasks.readiness().is_ready()).await;
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let stuck = tokio::spawn(async move { db.write::<_, DbError>(move |_| Ok(released.recv())).await });
+    let is_reported = async || {
+        let report = &tasks.readiness().checks["database"];
+        !report.ok && report.error.as_ref().is_some_and(|error| error.contains("stuck"))
     };
-    futures_util::future::join_all(each_kind().await.into_iter().map(check)).await;
+    eventually("not ready", is_reported).await;
+    drop(release);
+    stuck.await.unwrap().unwrap().unwrap_err();
+    eventually("ready again", async || tasks.readiness().is_ready()).await;
+    tasks.stop().await;
 }
+
+on_each_kind!(
+    a_transaction_that_fails_changes_nothing,
+    statements_without_an_answer_count_as_much_as_others,
+    values_return_as_they_were_stored,
+    who_comes_second_sees_what_the_first_has_stored,
+    tables_grow_with_the_program_and_newer_ones_are_refused,
+    a_stuck_write_shows_in_the_readiness,
+);

@@ -37,35 +37,59 @@ struct Fresh {
     /// The path of the file, or the URL.
     address: String,
     /// Deleted with the test.
-    _dir: TempDir,
+    _dir: Option<TempDir>,
 }
 
-/// An empty database of each kind.
-async fn each_kind() -> Vec<Fresh> {
-    let dir = tempfile::tempdir().unwrap();
-    let address = dir.path().join("jobs.db").to_str().unwrap().to_owned();
-    let mut fresh = vec![Fresh {
-        db: open(&address).await,
-        address,
-        _dir: dir,
-    }];
-    if let Some(server) = Server::shared() {
-        let url = server.new_database();
-        fresh.push(Fresh {
-            db: open(&url).await,
-            address: url,
-            _dir: tempfile::tempdir().unwrap(),
-        });
+impl Fresh {
+    async fn sqlite() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let address = dir.path().join("jobs.db").to_str().unwrap().to_owned();
+        Self {
+            db: open(&address).await,
+            address,
+            _dir: Some(dir),
+        }
     }
-    fresh
+
+    async fn postgres() -> Self {
+        let address = Server::shared().expect("PostgreSQL must be installed").new_database();
+        Self {
+            db: open(&address).await,
+            address,
+            _dir: None,
+        }
+    }
 }
+
+/// Makes two tests of each function that takes a [`Fresh`]: one on SQLite, one on PostgreSQL.
+macro_rules! on_each_kind {
+    ($($test:ident),* $(,)?) => {$(
+        mod $test {
+            #[tokio::test(flavor = "multi_thread")]
+            async fn on_sqlite() {
+                super::$test(crate::Fresh::sqlite().await).await;
+            }
+
+            #[tokio::test(flavor = "multi_thread")]
+            #[ignore = "needs PostgreSQL"]
+            async fn on_postgresql() {
+                super::$test(crate::Fresh::postgres().await).await;
+            }
+        }
+    )*};
+}
+use on_each_kind;
 
 /// Opens the database at a [`Fresh::address`].
 async fn open(address: &str) -> Database {
+    open_with(address, TABLES).await.unwrap()
+}
+
+async fn open_with(address: &str, tables: Migrations) -> anyhow::Result<Database> {
     if address.starts_with("postgres://") {
-        postgres(address, TABLES).await.unwrap()
+        postgres(address, tables).await
     } else {
-        Database::sqlite(address.as_ref(), TABLES).await.unwrap()
+        Database::sqlite(address.as_ref(), tables).await
     }
 }
 

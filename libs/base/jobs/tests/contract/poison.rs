@@ -10,7 +10,7 @@ use jobs::{Database, DbError, Handler, Job, Outcome, Transaction};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::worker::{HOUR_MS, add, start_with};
-use super::{Fresh, each_kind, eventually, execute, open, results, value};
+use super::{Fresh, eventually, execute, on_each_kind, open, results, value};
 
 /// The variables that tell a child its database, and the address that its slow jobs call.
 const DATABASE: &str = "JOBS_TEST_DATABASE";
@@ -138,37 +138,43 @@ async fn outcomes(db: &Database) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_that_crashes_the_process_becomes_dead_and_the_others_are_done() {
-    let receiver = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    for (kind, expected_crashes) in [("attempt", 5), ("read", 5), ("record", 5), ("abandon", 7)] {
-        for fresh in each_kind().await {
-            for kind in [kind, "slow a", "slow b", "work"] {
-                add(&fresh.db, 0, kind, HOUR_MS).await;
-            }
-            fresh.db.close().await;
-            let crashes = restart_until_done(&fresh, &receiver).await;
-            assert_eq!(crashes, expected_crashes, "{kind}");
-            let db = open(&fresh.address).await;
-            let mut outcomes = outcomes(&db).await;
-            let was_told = outcomes.contains(&format!("{kind} 0: 0"));
-            assert_eq!(was_told, kind != "abandon", "{outcomes:?}");
-            outcomes.retain(|outcome| !outcome.starts_with(kind));
-            assert_eq!(outcomes, ["slow a 0: 1", "slow b 0: 1", "work 0: 1"]);
-            let reason: String = value(&db, "SELECT error FROM jobs WHERE state = 'dead'").await;
-            assert!(reason.contains("crashed the service"), "{reason}");
-        }
-    }
+async fn a_job_that_crashes_the_process_becomes_dead_and_the_others_are_done_on_sqlite() {
+    crash_in_each_step(Fresh::sqlite).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_that_crashes_the_process_from_another_task_becomes_dead_too() {
+#[ignore = "needs PostgreSQL"]
+async fn a_job_that_crashes_the_process_becomes_dead_and_the_others_are_done_on_postgresql() {
+    crash_in_each_step(Fresh::postgres).await;
+}
+
+async fn crash_in_each_step(new_database: impl AsyncFn() -> Fresh) {
     let receiver = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    for fresh in each_kind().await {
-        add(&fresh.db, 0, "task", HOUR_MS).await;
+    for (kind, expected_crashes) in [("attempt", 5), ("read", 5), ("record", 5), ("abandon", 7)] {
+        let fresh = new_database().await;
+        for kind in [kind, "slow a", "slow b", "work"] {
+            add(&fresh.db, 0, kind, HOUR_MS).await;
+        }
         fresh.db.close().await;
-        assert_eq!(restart_until_done(&fresh, &receiver).await, 23);
-        assert_eq!(outcomes(&open(&fresh.address).await).await, ["task 0: 0"]);
+        let crashes = restart_until_done(&fresh, &receiver).await;
+        assert_eq!(crashes, expected_crashes, "{kind}");
+        let db = open(&fresh.address).await;
+        let mut outcomes = outcomes(&db).await;
+        let was_told = outcomes.contains(&format!("{kind} 0: 0"));
+        assert_eq!(was_told, kind != "abandon", "{outcomes:?}");
+        outcomes.retain(|outcome| !outcome.starts_with(kind));
+        assert_eq!(outcomes, ["slow a 0: 1", "slow b 0: 1", "work 0: 1"]);
+        let reason: String = value(&db, "SELECT error FROM jobs WHERE state = 'dead'").await;
+        assert!(reason.contains("crashed the service"), "{reason}");
     }
+}
+
+async fn a_job_that_crashes_the_process_from_another_task_becomes_dead_too(fresh: Fresh) {
+    let receiver = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    add(&fresh.db, 0, "task", HOUR_MS).await;
+    fresh.db.close().await;
+    assert_eq!(restart_until_done(&fresh, &receiver).await, 23);
+    assert_eq!(outcomes(&open(&fresh.address).await).await, ["task 0: 0"]);
 }
 
 /// Whether any job is marked as executing. It reads beside the child, which has the database open.
@@ -180,36 +186,38 @@ async fn is_any_executing(fresh: &Fresh) -> bool {
     reader.query_row(MARKED, [], |row| row.get(0)).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn jobs_that_wait_for_a_receiver_are_not_blamed_for_kills() {
-    for fresh in each_kind().await {
-        let receiver = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        add(&fresh.db, 0, "slow a", HOUR_MS).await;
-        add(&fresh.db, 0, "slow b", HOUR_MS).await;
-        fresh.db.close().await;
-        for _ in 0..10 {
-            let mut child = spawn(&fresh, &receiver);
-            // Both calls are open at once: a suspect that waits holds up no other.
-            let calls = async { (receiver.accept().await.unwrap(), receiver.accept().await.unwrap()) };
-            let _calls = tokio::time::timeout(super::DEADLINE, calls).await.unwrap();
-            // The calls stay open for a while, as those to a slow receiver do.
-            let mut idle_polls = 0;
-            let are_waiting = async || {
-                idle_polls = if is_any_executing(&fresh).await {
-                    0
-                } else {
-                    idle_polls + 1
-                };
-                idle_polls > 10
+async fn jobs_that_wait_for_a_receiver_are_not_blamed_for_kills(fresh: Fresh) {
+    let receiver = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    add(&fresh.db, 0, "slow a", HOUR_MS).await;
+    add(&fresh.db, 0, "slow b", HOUR_MS).await;
+    fresh.db.close().await;
+    for _ in 0..10 {
+        let mut child = spawn(&fresh, &receiver);
+        // Both calls are open at once: a suspect that waits holds up no other.
+        let calls = async { (receiver.accept().await.unwrap(), receiver.accept().await.unwrap()) };
+        let _calls = tokio::time::timeout(super::DEADLINE, calls).await.unwrap();
+        // The calls stay open for a while, as those to a slow receiver do.
+        let mut idle_polls = 0;
+        let are_waiting = async || {
+            idle_polls = if is_any_executing(&fresh).await {
+                0
+            } else {
+                idle_polls + 1
             };
-            eventually("both jobs wait", are_waiting).await;
-            child.kill().unwrap();
-            child.wait().unwrap();
-        }
-        assert_eq!(restart_until_done(&fresh, &receiver).await, 0);
-        assert_eq!(
-            outcomes(&open(&fresh.address).await).await,
-            ["slow a 0: 1", "slow b 0: 1"]
-        );
+            idle_polls > 10
+        };
+        eventually("both jobs wait", are_waiting).await;
+        child.kill().unwrap();
+        child.wait().unwrap();
     }
+    assert_eq!(restart_until_done(&fresh, &receiver).await, 0);
+    assert_eq!(
+        outcomes(&open(&fresh.address).await).await,
+        ["slow a 0: 1", "slow b 0: 1"]
+    );
 }
+
+on_each_kind!(
+    a_job_that_crashes_the_process_from_another_task_becomes_dead_too,
+    jobs_that_wait_for_a_receiver_are_not_blamed_for_kills,
+);

@@ -14,10 +14,9 @@ use super::worker::{Actor, HOUR_MS, add, start_with, wait_for};
 use super::{TABLES, eventually, execute, open, postgres, results, value};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_primary_that_turns_read_only_is_left() {
-    let (Some(old), Some(new)) = (Server::separate(), Server::separate()) else {
-        return;
-    };
+    let [old, new] = [(); 2].map(|()| Server::separate().expect("PostgreSQL must be installed"));
     let (old_url, new_url) = (old.new_database(), new.new_database());
     let on_new = open(&new_url).await;
     let old_host = old_url.rsplit_once('/').unwrap().0;
@@ -43,8 +42,9 @@ async fn a_primary_that_turns_read_only_is_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_restricted_user_starts_in_the_schema_that_an_administrator_made() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let admin = server.new_database();
     server.administer(&admin, "CREATE ROLE restricted LOGIN");
     let url = admin.replace("//test@", "//restricted@");
@@ -65,13 +65,14 @@ async fn a_restricted_user_starts_in_the_schema_that_an_administrator_made() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL and PgBouncer"]
 async fn jobs_run_behind_pgbouncer_and_leave_nothing_in_its_sessions() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     for settings in ["", "ignore_startup_parameters = options"] {
         // The sessions take turns, so consecutive transactions get different ones.
-        let Some(pooler) = server.pooler(&format!("default_pool_size = 3\nserver_round_robin = 1\n{settings}")) else {
-            return;
-        };
+        let pooler = server
+            .pooler(&format!("default_pool_size = 3\nserver_round_robin = 1\n{settings}"))
+            .expect("PgBouncer must be installed");
         let url = pooler.url(&server.new_database());
         let (db, other) = (open(&url).await, open(&url).await);
         let workers = [&db, &other].map(|db| start_with(db, Arc::<Actor>::default()));
@@ -99,8 +100,9 @@ async fn jobs_run_behind_pgbouncer_and_leave_nothing_in_its_sessions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn an_error_that_the_work_ignores_is_not_reported_as_a_commit() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let db = open(&server.new_database()).await;
     let ignored = db.write::<_, DbError>(|tx| {
         tx.execute("INSERT INTO results VALUES ('undone', 1)", &[])?;
@@ -119,8 +121,9 @@ async fn an_error_that_the_work_ignores_is_not_reported_as_a_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_lost_commit_reply_gives_an_unknown_outcome_unless_the_retry_succeeds() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let direct = server.new_database();
     let db = behind_lossy_proxy(server.socket(), direct.rsplit('/').next().unwrap()).await;
     let committed = Committed::default();

@@ -21,8 +21,9 @@ use super::{TABLES, postgres};
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL and openssl"]
 async fn a_connection_is_encrypted_on_request_and_the_certificate_is_checked() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let dir = tempfile::tempdir().unwrap();
     let (certificate, key) = new_certificate(dir.path(), "subjectAltName=IP:127.0.0.1");
     let address = encrypted(server.socket(), &certificate, &key).await;
@@ -42,8 +43,9 @@ async fn a_connection_is_encrypted_on_request_and_the_certificate_is_checked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL and openssl"]
 async fn sslmode_and_sslrootcert_choose_what_is_checked() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let plain = server.new_database();
     let name = plain.rsplit('/').next().unwrap();
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
@@ -105,7 +107,7 @@ fn new_certificate(dir: &Path, extensions: &str) -> (PathBuf, PathBuf) {
         .arg("-keyout")
         .arg(&key)
         .output()
-        .unwrap();
+        .expect("openssl must be installed");
     assert!(made.status.success(), "{made:?}");
     (certificate, key)
 }

@@ -13,7 +13,7 @@ use service::{Shutdown, Tasks};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::{each_kind, eventually, execute, results, value};
+use super::{Fresh, eventually, execute, on_each_kind, results, value};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 /// An expiry that no test reaches.
@@ -134,108 +134,99 @@ pub(super) async fn wait_for(db: &Database, count: usize) -> BTreeSet<String> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn jobs_run_once_whatever_others_do() {
-    for fresh in each_kind().await {
-        let db = fresh.db;
-        let (tasks, wake) = start(&db);
-        for n in 0..20 {
-            add(&db, n, "work", 60_000).await;
-            add(&db, n, "hang", 60_000).await;
-        }
-        add(&db, 0, "panic", 60_000).await;
-        add(&db, 0, "late", -1).await;
-        wake.notify_one();
-        let done = wait_for(&db, 22).await;
-        assert!(done.contains("panic 0") && done.contains("late 0") && !done.contains("hang 0"));
-        tasks.stop().await;
-        let waiting = "SELECT id FROM jobs WHERE state = 'waiting'";
-        let left = db.read(move |tx| tx.query(waiting, &[])).await.unwrap();
-        assert_eq!(left.len(), 20, "what hung is to run again");
+async fn jobs_run_once_whatever_others_do(fresh: Fresh) {
+    let db = fresh.db;
+    let (tasks, wake) = start(&db);
+    for n in 0..20 {
+        add(&db, n, "work", 60_000).await;
+        add(&db, n, "hang", 60_000).await;
     }
+    add(&db, 0, "panic", 60_000).await;
+    add(&db, 0, "late", -1).await;
+    wake.notify_one();
+    let done = wait_for(&db, 22).await;
+    assert!(done.contains("panic 0") && done.contains("late 0") && !done.contains("hang 0"));
+    tasks.stop().await;
+    let waiting = "SELECT id FROM jobs WHERE state = 'waiting'";
+    let left = db.read(move |tx| tx.query(waiting, &[])).await.unwrap();
+    assert_eq!(left.len(), 20, "what hung is to run again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn two_workers_share_the_jobs() {
-    for fresh in each_kind().await {
-        let db = fresh.db;
-        if !db.is_shared() {
-            continue;
-        }
-        let workers = [start(&db), start(&db)];
-        for n in 0..200 {
-            add(&db, n, "work", 60_000).await;
-            workers[n % 2].1.notify_one();
-        }
-        wait_for(&db, 200).await;
-        for (tasks, _) in workers {
-            tasks.stop().await;
-        }
+    let db = Fresh::postgres().await.db;
+    let workers = [start(&db), start(&db)];
+    for n in 0..200 {
+        add(&db, n, "work", 60_000).await;
+        workers[n % 2].1.notify_one();
+    }
+    wait_for(&db, 200).await;
+    for (tasks, _) in workers {
+        tasks.stop().await;
     }
 }
 
 /// The retries hang, so they would fill the lane for good.
-#[tokio::test(flavor = "multi_thread")]
-async fn rejections_widen_a_lane_and_their_retries_leave_a_place_for_fresh_jobs() {
-    for fresh in each_kind().await {
-        let db = fresh.db;
-        for n in 0..30 {
-            add_to(&db, "shop", n, "reject", HOUR_MS).await;
-        }
-        let (tasks, wake) = start(&db);
-        let retries = "SELECT count(*) FROM jobs WHERE state = 'running' AND run > 1";
-        eventually("nine retries run", async || value::<i64>(&db, retries).await == 9).await;
-        add_to(&db, "shop", 0, "work", HOUR_MS).await;
-        wake.notify_one();
-        let is_done = async || db.read(results).await.unwrap().contains(&("work 0".to_owned(), 1));
-        eventually("the fresh job is done", is_done).await;
-        assert_eq!(value::<i64>(&db, retries).await, 9);
-        tasks.stop().await;
+async fn rejections_widen_a_lane_and_their_retries_leave_a_place_for_fresh_jobs(fresh: Fresh) {
+    let db = fresh.db;
+    for n in 0..30 {
+        add_to(&db, "shop", n, "reject", HOUR_MS).await;
     }
+    let (tasks, wake) = start(&db);
+    let retries = "SELECT count(*) FROM jobs WHERE state = 'running' AND run > 1";
+    eventually("nine retries run", async || value::<i64>(&db, retries).await == 9).await;
+    add_to(&db, "shop", 0, "work", HOUR_MS).await;
+    wake.notify_one();
+    let is_done = async || db.read(results).await.unwrap().contains(&("work 0".to_owned(), 1));
+    eventually("the fresh job is done", is_done).await;
+    assert_eq!(value::<i64>(&db, retries).await, 9);
+    tasks.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn jobs_that_panic_or_cannot_be_recorded_become_dead_with_a_reason() {
-    for fresh in each_kind().await {
-        let db = fresh.db;
-        for kind in [
-            "always panic",
-            "panic in record",
-            "unabandonable",
-            "unrecordable",
-            "work",
-        ] {
-            add(&db, 0, kind, HOUR_MS).await;
-        }
-        let (tasks, _) = start(&db);
-        let dead = "SELECT count(*) FROM jobs WHERE state = 'dead' AND error LIKE '%log says%'";
-        eventually("four are dead", async || value::<i64>(&db, dead).await == 4).await;
-        let expected = [
-            "always panic 0: the program failed; its log says more",
-            "panic in record 0: its result could not be stored; the service's log says why",
-            "unrecordable 0: its result could not be stored; the service's log says why",
-            "work 0",
-        ];
-        assert_eq!(wait_for(&db, 4).await, expected.map(str::to_owned).into());
-        tasks.stop().await;
+async fn jobs_that_panic_or_cannot_be_recorded_become_dead_with_a_reason(fresh: Fresh) {
+    let db = fresh.db;
+    for kind in [
+        "always panic",
+        "panic in record",
+        "unabandonable",
+        "unrecordable",
+        "work",
+    ] {
+        add(&db, 0, kind, HOUR_MS).await;
     }
+    let (tasks, _) = start(&db);
+    let dead = "SELECT count(*) FROM jobs WHERE state = 'dead' AND error LIKE '%log says%'";
+    eventually("four are dead", async || value::<i64>(&db, dead).await == 4).await;
+    let expected = [
+        "always panic 0: the program failed; its log says more",
+        "panic in record 0: its result could not be stored; the service's log says why",
+        "unrecordable 0: its result could not be stored; the service's log says why",
+        "work 0",
+    ];
+    assert_eq!(wait_for(&db, 4).await, expected.map(str::to_owned).into());
+    tasks.stop().await;
 }
 
 /// The errors of this outage look permanent, like those of a wrong password or of revoked privileges.
-#[tokio::test(flavor = "multi_thread")]
-async fn an_outage_of_the_database_is_no_try() {
-    for fresh in each_kind().await {
-        let (db, actor) = (fresh.db, Arc::<Actor>::default());
-        let hold = db.hold_results(Duration::from_mins(1)).await.unwrap();
-        add(&db, 0, "work", HOUR_MS).await;
-        let (tasks, _) = start_with(&db, Arc::clone(&actor));
-        eventually("it is attempted", async || actor.attempts.load(Ordering::Relaxed) == 1).await;
-        execute(&db, "ALTER TABLE jobs RENAME TO away").await;
-        drop(hold);
-        eventually("five failures", async || actor.records.load(Ordering::Relaxed) > 5).await;
-        execute(&db, "ALTER TABLE away RENAME TO jobs").await;
-        assert_eq!(wait_for(&db, 1).await, ["work 0".to_owned()].into());
-        assert_eq!(actor.attempts.load(Ordering::Relaxed), 1);
-        tasks.stop().await;
-    }
+async fn an_outage_of_the_database_is_no_try(fresh: Fresh) {
+    let (db, actor) = (fresh.db, Arc::<Actor>::default());
+    let hold = db.hold_results(Duration::from_mins(1)).await.unwrap();
+    add(&db, 0, "work", HOUR_MS).await;
+    let (tasks, _) = start_with(&db, Arc::clone(&actor));
+    eventually("it is attempted", async || actor.attempts.load(Ordering::Relaxed) == 1).await;
+    execute(&db, "ALTER TABLE jobs RENAME TO away").await;
+    drop(hold);
+    eventually("five failures", async || actor.records.load(Ordering::Relaxed) > 5).await;
+    execute(&db, "ALTER TABLE away RENAME TO jobs").await;
+    assert_eq!(wait_for(&db, 1).await, ["work 0".to_owned()].into());
+    assert_eq!(actor.attempts.load(Ordering::Relaxed), 1);
+    tasks.stop().await;
 }
+
+on_each_kind!(
+    jobs_run_once_whatever_others_do,
+    rejections_widen_a_lane_and_their_retries_leave_a_place_for_fresh_jobs,
+    jobs_that_panic_or_cannot_be_recorded_become_dead_with_a_reason,
+    an_outage_of_the_database_is_no_try,
+);

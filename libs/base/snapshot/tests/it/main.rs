@@ -34,9 +34,28 @@ enum Engine {
     Postgres(&'static Server),
 }
 
-fn engines() -> Vec<Engine> {
-    let postgres = Server::shared().map(Engine::Postgres);
-    [Engine::Sqlite].into_iter().chain(postgres).collect()
+impl Engine {
+    fn postgres() -> Self {
+        Self::Postgres(Server::shared().expect("PostgreSQL must be installed"))
+    }
+}
+
+/// Makes two tests of each function that takes an [`Engine`]: one on SQLite, one on PostgreSQL.
+macro_rules! on_each_engine {
+    ($($test:ident),* $(,)?) => {$(
+        mod $test {
+            #[tokio::test]
+            async fn on_sqlite() {
+                super::$test(crate::Engine::Sqlite).await;
+            }
+
+            #[tokio::test]
+            #[ignore = "needs PostgreSQL"]
+            async fn on_postgresql() {
+                super::$test(crate::Engine::postgres()).await;
+            }
+        }
+    )*};
 }
 
 /// A service that accepts restores, with an empty database.
@@ -146,15 +165,25 @@ fn assert_rejected<T: std::fmt::Debug>(result: Result<T, Error>, expected: Statu
 }
 
 #[tokio::test]
+async fn an_older_snapshot_is_restored_and_migrated() {
+    restores_between(&[Engine::Sqlite]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_older_snapshot_of_either_engine_restores_into_either_and_is_migrated() {
+    restores_between(&[Engine::Sqlite, Engine::postgres()]).await;
+}
+
+async fn restores_between(engines: &[Engine]) {
     const ALL: &str = "SELECT id, text, weight FROM notes ORDER BY id";
-    for from in engines() {
+    for &from in engines {
         let old = Running::with_notes(from, OLD).await;
         old.execute("CREATE TABLE of_an_administrator (flag BOOLEAN)").await;
         old.execute("INSERT INTO of_an_administrator VALUES (TRUE)").await;
         let saved = old.save().await;
         assert!(saved.pages.len() > 3);
-        for to in engines() {
+        for &to in engines {
             let new = Running::start(to, NEW).await;
             new.restore(&saved).await.unwrap();
             assert!(new.query(ALL).await == old.query(ALL).await, "{from:?} to {to:?}");
@@ -168,94 +197,86 @@ async fn an_older_snapshot_of_either_engine_restores_into_either_and_is_migrated
     }
 }
 
-#[tokio::test]
-async fn a_snapshot_has_the_rows_of_its_first_moment() {
-    for engine in engines() {
-        let running = Running::with_notes(engine, NEW).await;
-        let hold = running.client.hold().await.unwrap();
-        let mut snapshot = running.client.snapshot().await.unwrap();
-        hold.release().await.unwrap();
-        running.execute("DELETE FROM notes").await;
-        running.execute("INSERT INTO tags VALUES ('later')").await;
-        let mut rows = 0;
-        while let Some(page) = snapshot.next().await.unwrap() {
-            assert_ne!(page.table, "tags");
-            rows += page.rows.len();
-        }
-        assert_eq!(i64::try_from(rows), Ok(NOTES + 1));
-        // A second hold would fail if the first one had outlived its connection.
-        running.client.hold().await.unwrap().release().await.unwrap();
+async fn a_snapshot_has_the_rows_of_its_first_moment(engine: Engine) {
+    let running = Running::with_notes(engine, NEW).await;
+    let hold = running.client.hold().await.unwrap();
+    let mut snapshot = running.client.snapshot().await.unwrap();
+    hold.release().await.unwrap();
+    running.execute("DELETE FROM notes").await;
+    running.execute("INSERT INTO tags VALUES ('later')").await;
+    let mut rows = 0;
+    while let Some(page) = snapshot.next().await.unwrap() {
+        assert_ne!(page.table, "tags");
+        rows += page.rows.len();
+    }
+    assert_eq!(i64::try_from(rows), Ok(NOTES + 1));
+    // A second hold would fail if the first one had outlived its connection.
+    running.client.hold().await.unwrap().release().await.unwrap();
+}
+
+async fn a_restore_can_be_repeated_until_it_has_finished_and_never_overwrites_data(engine: Engine) {
+    let old = Running::with_notes(engine, NEW).await;
+    let saved = old.save().await;
+    assert_rejected(old.restore(&saved).await, StatusCode::CONFLICT, "has data");
+
+    let new = Running::start(engine, NEW).await;
+    assert!(new.client.status().await.unwrap().is_empty);
+    new.client.begin(&saved.begin).await.unwrap();
+    for _ in 0..2 {
+        new.client.add(&saved.pages[0]).await.unwrap();
+    }
+    assert!(new.snapshots.is_half_restored().await.unwrap());
+    assert_rejected(new.client.add(&saved.pages[2]).await, StatusCode::CONFLICT, "expected");
+    assert_rejected(new.client.finish(&saved.finish).await, StatusCode::CONFLICT, "expected");
+    assert_rejected(new.client.snapshot().await, StatusCode::CONFLICT, "only a part");
+    let http = http_client::Client::new(
+        &Credentials::default(),
+        http_client::Options::new(std::time::Duration::from_secs(60), std::time::Duration::from_secs(60)),
+    );
+    for path in ["/ready", "/api/v1/workflows"] {
+        let response = http.get(format!("{}{path}", new.url)).send().await.unwrap();
+        assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE, "{path}");
+    }
+
+    new.restore(&saved).await.unwrap();
+    new.client.finish(&saved.finish).await.unwrap();
+    new.execute("UPDATE notes SET text = 'newer'").await;
+    assert_rejected(new.restore(&saved).await, StatusCode::CONFLICT, "has data");
+    let newer = new.query("SELECT id FROM notes WHERE text = 'newer'").await;
+    assert_eq!(i64::try_from(newer.len()), Ok(NOTES));
+}
+
+async fn unknown_versions_tables_and_columns_are_rejected(engine: Engine) {
+    let running = Running::start(engine, OLD).await;
+    let begin = |version| Begin { backup: id(), version };
+    for version in [0, NEW.0.len()] {
+        let begun = running.client.begin(&begin(version)).await;
+        assert_rejected(begun, StatusCode::BAD_REQUEST, "version");
+    }
+    running.client.begin(&begin(OLD.0.len())).await.unwrap();
+    for (table, column, cells, field) in [
+        ("schema_version", "version", 1, "page.table"),
+        ("notes", "id\", \"text", 1, "page.columns"),
+        ("notes", "id", 2, "page.rows[0]"),
+    ] {
+        let page = Page {
+            table: table.to_owned(),
+            columns: vec![column.to_owned()],
+            rows: vec![vec![Cell::Integer(1); cells]],
+        };
+        let rows = Rows {
+            backup: id(),
+            offset: 0,
+            page,
+        };
+        assert_rejected(running.client.add(&rows).await, StatusCode::BAD_REQUEST, field);
     }
 }
 
 #[tokio::test]
-async fn a_restore_can_be_repeated_until_it_has_finished_and_never_overwrites_data() {
-    for engine in engines() {
-        let old = Running::with_notes(engine, NEW).await;
-        let saved = old.save().await;
-        assert_rejected(old.restore(&saved).await, StatusCode::CONFLICT, "has data");
-
-        let new = Running::start(engine, NEW).await;
-        assert!(new.client.status().await.unwrap().is_empty);
-        new.client.begin(&saved.begin).await.unwrap();
-        for _ in 0..2 {
-            new.client.add(&saved.pages[0]).await.unwrap();
-        }
-        assert!(new.snapshots.is_half_restored().await.unwrap());
-        assert_rejected(new.client.add(&saved.pages[2]).await, StatusCode::CONFLICT, "expected");
-        assert_rejected(new.client.finish(&saved.finish).await, StatusCode::CONFLICT, "expected");
-        assert_rejected(new.client.snapshot().await, StatusCode::CONFLICT, "only a part");
-        let http = http_client::Client::new(
-            &Credentials::default(),
-            http_client::Options::new(std::time::Duration::from_secs(60), std::time::Duration::from_secs(60)),
-        );
-        for path in ["/ready", "/api/v1/workflows"] {
-            let response = http.get(format!("{}{path}", new.url)).send().await.unwrap();
-            assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE, "{path}");
-        }
-
-        new.restore(&saved).await.unwrap();
-        new.client.finish(&saved.finish).await.unwrap();
-        new.execute("UPDATE notes SET text = 'newer'").await;
-        assert_rejected(new.restore(&saved).await, StatusCode::CONFLICT, "has data");
-        let newer = new.query("SELECT id FROM notes WHERE text = 'newer'").await;
-        assert_eq!(i64::try_from(newer.len()), Ok(NOTES));
-    }
-}
-
-#[tokio::test]
-async fn unknown_versions_tables_and_columns_are_rejected() {
-    for engine in engines() {
-        let running = Running::start(engine, OLD).await;
-        let begin = |version| Begin { backup: id(), version };
-        for version in [0, NEW.0.len()] {
-            let begun = running.client.begin(&begin(version)).await;
-            assert_rejected(begun, StatusCode::BAD_REQUEST, "version");
-        }
-        running.client.begin(&begin(OLD.0.len())).await.unwrap();
-        for (table, column, cells, field) in [
-            ("schema_version", "version", 1, "page.table"),
-            ("notes", "id\", \"text", 1, "page.columns"),
-            ("notes", "id", 2, "page.rows[0]"),
-        ] {
-            let page = Page {
-                table: table.to_owned(),
-                columns: vec![column.to_owned()],
-                rows: vec![vec![Cell::Integer(1); cells]],
-            };
-            let rows = Rows {
-                backup: id(),
-                offset: 0,
-                page,
-            };
-            assert_rejected(running.client.add(&rows).await, StatusCode::BAD_REQUEST, field);
-        }
-    }
-}
-
-#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_shared_database_is_not_restored_under_a_running_worker() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared().expect("PostgreSQL must be installed");
     let running = Running::start(Engine::Postgres(server), NEW).await;
     running
         .execute("INSERT INTO workers (name, beat) VALUES ('a', 1)")
@@ -282,3 +303,9 @@ async fn a_shared_database_is_not_restored_under_a_running_worker() {
     tokio::join!(beating, rejected);
     running.client.begin(&begin).await.unwrap();
 }
+
+on_each_engine!(
+    a_snapshot_has_the_rows_of_its_first_moment,
+    a_restore_can_be_repeated_until_it_has_finished_and_never_overwrites_data,
+    unknown_versions_tables_and_columns_are_rejected,
+);

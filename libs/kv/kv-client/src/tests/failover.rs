@@ -28,6 +28,7 @@ async fn two() -> (TcpListener, FakeKv, Kv) {
 
 #[tokio::test]
 async fn a_write_to_a_paused_kvfront_stays_unknown_and_the_next_goes_elsewhere() {
+    crate::idle_clock::start();
     let (_paused, second, kv) = two().await;
     assert!(kv.put("first", &1).await.unwrap_err().is_outcome_unknown());
     kv.put("next", &2).await.unwrap();
@@ -36,12 +37,14 @@ async fn a_write_to_a_paused_kvfront_stays_unknown_and_the_next_goes_elsewhere()
 
 #[tokio::test]
 async fn a_watch_passes_a_paused_kvfront() {
+    crate::idle_clock::start();
     let (_paused, _second, kv) = two().await;
     assert!(matches!(kv.watch("").next().await, Ok(WatchEvent::Alive)));
 }
 
 #[tokio::test]
 async fn a_kvfront_that_answers_503_is_left_also_within_a_batch() {
+    crate::idle_clock::start();
     for answer in [
         (StatusCode::SERVICE_UNAVAILABLE, "no quorum"),
         (StatusCode::OK, r#"{"results":[{"status":503}]}"#),

@@ -68,6 +68,7 @@ async fn a_grant_whose_response_is_lost_is_recovered() {
 
 #[tokio::test]
 async fn a_wait_at_a_paused_kvfront_ends_at_the_next() {
+    crate::idle_clock::start();
     let (paused, fake) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), FakeKv::start().await);
     let urls = format!("http://{},{}", paused.local_addr().unwrap(), fake.url);
     let options = Options {
@@ -77,9 +78,7 @@ async fn a_wait_at_a_paused_kvfront_ends_at_the_next() {
     };
     let wait = Duration::from_millis(10);
     let kv = Kv::new(&urls, options).unwrap();
-    // On a busy machine, the healthy kvfront can miss the short timeout too.
-    let response = async { while kv.acquire(LockRequest { wait, ..WAITING }).await.is_err() {} };
-    tokio::time::timeout(Duration::from_secs(60), response).await.unwrap();
+    let _acquired = kv.acquire(LockRequest { wait, ..WAITING }).await.unwrap();
     assert!(fake.with(|store| store.is_locked("job")));
 }
 
