@@ -10,7 +10,7 @@ use crate::system::{KvCluster, Options, System, body, etcd, id_of, order, send, 
 #[tokio::test]
 async fn bad_input_is_refused_by_name_and_nothing_is_lost() {
     let _turn = turn().await;
-    let system = System::start(Options::default()).await;
+    let system = System::start(Options::fast()).await;
     let post = async |text: String| {
         let answer = send(system.http.post(system.url("/deliveries")).body(text)).await;
         (
@@ -98,9 +98,14 @@ async fn an_order_farther_than_any_drone_can_fly_fails_with_its_reason() {
 async fn the_kv_refuses_by_name() {
     let _turn = turn().await;
     refuses_by_name(&KvCluster::start().await).await;
-    if let Some(etcd) = etcd() {
-        refuses_by_name(&KvCluster::start_with(&[("BACKENDS", &etcd.backends())]).await).await;
-    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_kv_refuses_by_name_on_etcd() {
+    let _turn = turn().await;
+    let etcd = etcd();
+    refuses_by_name(&KvCluster::start_with(&[("BACKENDS", &etcd.backends())]).await).await;
 }
 
 async fn refuses_by_name(kv: &KvCluster) {

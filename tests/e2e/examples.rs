@@ -52,16 +52,6 @@ fn example(interpreter: &[&str], name: &str, args: &[&str], kv: &KvCluster) -> C
     command
 }
 
-/// Whether `program` is installed.
-#[expect(clippy::print_stderr, reason = "tells why an example was skipped")]
-async fn has(program: &str) -> bool {
-    let found = Command::new(program).arg("version").output().await.is_ok();
-    if !found {
-        eprintln!("skipped: {program} is not installed");
-    }
-    found
-}
-
 #[test]
 fn pages_show_the_examples_as_they_are() {
     for (page, language, example) in [
@@ -82,17 +72,18 @@ fn pages_show_the_examples_as_they_are() {
 
 /// The Python example needs the package, whose own tests run it.
 #[tokio::test]
+#[ignore = "needs Go"]
 async fn the_kv_is_used_from_go() {
-    if !has("go").await {
-        return;
-    }
     let _turn = turn().await;
     let kv = KvCluster::start().await;
     let expected = "get: ciao\ncas: counted to 40\nlock: written by the second holder\nwatch: change greeting salve\n\
         batch: 200 200 404\nscan: city:milano city:roma\n";
     let mut command = example(&["go", "run"], "kv.go", &[], &kv);
     let run = command.stderr(Stdio::inherit()).output();
-    let output = timeout(EXAMPLE_WITHIN, run).await.expect("it ends").expect("it starts");
+    let output = timeout(EXAMPLE_WITHIN, run)
+        .await
+        .expect("it ends")
+        .expect("this test needs Go: install the package golang-go");
     assert!(output.status.success(), "{}", output.status);
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
 }
@@ -134,7 +125,7 @@ impl OwnFleet {
             kv,
             gateway,
             _dispatcher: dispatcher,
-            _drone: drone.expect("it starts"),
+            _drone: drone.expect("this test needs python3"),
         }
     }
 
@@ -162,12 +153,14 @@ impl OwnFleet {
 }
 
 #[tokio::test]
+#[ignore = "needs python3"]
 async fn a_drone_of_ones_own_delivers_without_drone_sim() {
     let _turn = turn().await;
     OwnFleet::start().await.flies().await;
 }
 
 #[tokio::test]
+#[ignore = "needs python3"]
 async fn a_drone_of_ones_own_delivers_beside_a_simulated_one() {
     let _turn = turn().await;
     let fleet = OwnFleet::start().await;

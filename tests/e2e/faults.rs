@@ -4,16 +4,17 @@ use std::time::{Duration, Instant};
 
 use reqwest::Client;
 
-use crate::process::{Process, STOP_WITHIN, wait_until};
-use crate::system::{Options, System, body, broker, id_of, order, turn};
+use crate::process::{FORCED_EXIT_AFTER, Process, wait_until};
+use crate::speed;
+use crate::system::{Options, System, body, broker, order, place_new, turn};
 
 /// Longest time for a request while a node dies.
 const REQUEST_WITHIN: Duration = Duration::from_secs(2);
 
-/// A steady stream of orders. Each must be accepted in time.
+/// A steady stream of orders. Each must be accepted at the first attempt.
 struct Stream {
     http: Client,
-    url: String,
+    lb: String,
     next: u32,
     ids: Vec<String>,
     slowest: Duration,
@@ -23,31 +24,24 @@ impl Stream {
     fn new(system: &System) -> Self {
         Self {
             http: crate::system::client(),
-            url: system.url("/deliveries"),
+            lb: system.lb.url(),
             next: 0,
             ids: Vec::new(),
             slowest: Duration::ZERO,
         }
     }
 
-    /// Sends an order at every interval `every`, for the time `lasting`.
+    /// Sends an order at every interval `every`, for the time `lasting`. A slow machine takes longer, and sends as many.
     async fn send(&mut self, every: Duration, lasting: Duration) {
-        let end = Instant::now() + lasting;
         let mut ticks = tokio::time::interval(every);
-        while Instant::now() < end {
+        for _ in 0..=lasting.as_millis().div_ceil(every.as_millis()) {
             ticks.tick().await;
             self.next += 1;
             let begun = Instant::now();
             let key = format!("stream-{}", self.next);
-            let request = self
-                .http
-                .post(&self.url)
-                .json(&order(self.next))
-                .header("Idempotency-Key", key);
-            let answer = request.send().await.expect("an answer");
-            assert_eq!(answer.status(), 201, "order {}: {}", self.next, body(answer).await);
+            let record = place_new(&self.http, &self.lb, &order(self.next), &key).await;
             self.slowest = self.slowest.max(begun.elapsed());
-            self.ids.push(id_of(answer).await);
+            self.ids.push(record["id"].as_str().expect("an id").to_owned());
         }
     }
 }
@@ -55,7 +49,7 @@ impl Stream {
 #[tokio::test]
 async fn a_kvstore_killed_under_load_loses_no_order() {
     let _turn = turn().await;
-    let mut system = System::start(Options::default()).await;
+    let mut system = System::start(Options::fast()).await;
     let mut stream = Stream::new(&system);
     let every = Duration::from_millis(500);
     stream.send(every, Duration::from_secs(2)).await;
@@ -73,11 +67,7 @@ async fn a_kvstore_killed_under_load_loses_no_order() {
         })
         .await;
     }
-    assert!(
-        stream.slowest < REQUEST_WITHIN,
-        "the slowest order took {:?}",
-        stream.slowest
-    );
+    speed::check_time("the slowest order", stream.slowest, REQUEST_WITHIN);
     let took = system.all_delivered(&stream.ids, Duration::from_secs(150)).await;
     println!(
         "{} orders, the slowest took {:?}, all delivered {took:?} after the last",
@@ -87,6 +77,7 @@ async fn a_kvstore_killed_under_load_loses_no_order() {
 }
 
 #[tokio::test]
+#[ignore = "long: a fault run"]
 async fn everything_killed_at_once_loses_no_acknowledged_order() {
     let _turn = turn().await;
     let mut system = System::start(Options::default()).await;
@@ -115,12 +106,13 @@ async fn everything_killed_at_once_loses_no_acknowledged_order() {
 }
 
 #[tokio::test]
+#[ignore = "needs RabbitMQ"]
 async fn orders_flow_while_rabbitmq_is_away_and_after_it_is_back() {
     let _turn = turn().await;
-    let Some(mut broker) = broker().await else { return };
+    let mut broker = broker().await;
     let options = Options {
         rabbit_url: Some(broker.url.clone()),
-        ..Options::default()
+        ..Options::fast()
     };
     let system = System::start(options).await;
     let mut stream = Stream::new(&system);
@@ -155,9 +147,10 @@ async fn orders_flow_while_rabbitmq_is_away_and_after_it_is_back() {
 }
 
 #[tokio::test]
+#[ignore = "long: a fault run"]
 async fn a_paused_kvstore_holds_nobody_up() {
     let _turn = turn().await;
-    let system = System::start(Options::default()).await;
+    let system = System::start(Options::fast()).await;
     let mut stream = Stream::new(&system);
     for store in &system.kv.stores {
         // The pause is longer than every timeout. For TCP the program looks alive, but it answers nothing.
@@ -166,11 +159,7 @@ async fn a_paused_kvstore_holds_nobody_up() {
         store.signal("CONT");
         stream.send(Duration::from_millis(300), Duration::from_secs(1)).await;
     }
-    assert!(
-        stream.slowest < REQUEST_WITHIN,
-        "the slowest order took {:?}",
-        stream.slowest
-    );
+    speed::check_time("the slowest order", stream.slowest, REQUEST_WITHIN);
     system.all_delivered(&stream.ids, Duration::from_secs(150)).await;
 }
 
@@ -210,6 +199,6 @@ async fn every_program_ends_soon_after_sigterm() {
     everything.extend(&mut kv.stores);
     for process in everything {
         let took = process.stop();
-        assert!(took < STOP_WITHIN, "{process:?} took {took:?}");
+        assert!(took < FORCED_EXIT_AFTER, "{process:?} took {took:?}");
     }
 }

@@ -7,7 +7,7 @@ use kv_client::{OpResult, op};
 use serde_json::{Value, json};
 
 use crate::process::{Process, wait_until};
-use crate::system::{KvCluster, body, client, delivery, order, send, turn};
+use crate::system::{KvCluster, body, busy_turn, client, delivery, order, postgresql, send};
 
 const ORDERS: u32 = 10_000;
 const KILLS: u32 = 20;
@@ -36,11 +36,10 @@ async fn counts(gateway: &Process) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn each_order_becomes_one_row_and_no_key_and_is_answered_as_before() {
-    let _turn = turn().await;
-    let Some(server) = jobs::testing::Server::shared() else {
-        return;
-    };
+    let _turn = busy_turn().await;
+    let server = postgresql();
     let (cluster, url) = (KvCluster::start().await, server.new_database());
     let (kv, http) = (cluster.client(), &cluster.http);
     let plain = Process::server(

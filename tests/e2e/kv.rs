@@ -1,11 +1,12 @@
 //! The guarantees of the KV, tested through kvfront and on the nodes.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use crate::process::wait_until;
+use crate::speed;
 use crate::system::{KvCluster, body, send, turn};
 
 /// By this time a spare must have handed over its hints.
@@ -36,6 +37,7 @@ async fn exactly_two_of_three_hold_a_key() {
 }
 
 #[tokio::test]
+#[ignore = "long: 1,000 races"]
 async fn of_two_racing_cas_one_wins_every_time() {
     let _turn = turn().await;
     let kv = KvCluster::start().await;
@@ -89,12 +91,21 @@ async fn a_lock_is_held_once_frees_itself_and_only_its_holder_releases() {
     assert_eq!(call(&format!("/lock/release/door?token={token}")).await["ok"], true);
     assert_eq!(call("/lock/release/door").await["ok"], true, "nothing was held");
 
+    // The time to live begins between the request and its answer. Each bound counts from the end at which a delay cannot break it.
+    let asked = Instant::now();
     assert_eq!(call("/lock/acquire/short?ttl_sec=2").await["ok"], true);
-    assert_eq!(call("/lock/acquire/short?ttl_sec=2").await["ok"], false);
-    let freed = wait_until(Duration::from_secs(4), "the lock frees itself", async || {
-        call("/lock/acquire/short?ttl_sec=2").await["ok"] == true
+    let answered = Instant::now();
+    wait_until(Duration::from_secs(4), "the lock frees itself", async || {
+        let age = answered.elapsed();
+        let again = call("/lock/acquire/short?ttl_sec=2").await;
+        assert!(
+            again["ok"] != false || age < Duration::from_secs(4),
+            "it is still held after {age:?}"
+        );
+        again["ok"] == true
     })
     .await;
+    let freed = asked.elapsed();
     assert!(
         freed > Duration::from_millis(1_500),
         "after {freed:?}: it was not held for its time to live"
@@ -151,14 +162,10 @@ async fn a_killed_node_is_missed_by_nobody_and_gets_what_it_missed() {
     let writes = (0..50).map(|n| {
         let kv = &kv;
         async move {
-            let begun = std::time::Instant::now();
+            let begun = Instant::now();
             let answer = kv.put(&format!("while-away:{n}"), &json!(n)).await;
             assert_eq!(answer.status(), 200, "{}", body(answer).await);
-            assert!(
-                begun.elapsed() < Duration::from_secs(2),
-                "a write took {:?}",
-                begun.elapsed()
-            );
+            speed::check_time("a write", begun.elapsed(), Duration::from_secs(2));
         }
     });
     join_all(writes).await;

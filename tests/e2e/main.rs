@@ -1,6 +1,10 @@
 //! The whole system as users run it: real programs, real sockets, and free ports everywhere.
 //!
+//! A test that needs a tool is ignored with the reason `needs …`, and fails if it is run without it. One that takes long is ignored with
+//! `long: …`. `--include-ignored` runs both kinds.
+//!
 //! - `process`: starts, kills, pauses and restarts one program. `system`: all programs, connected as in the compose file.
+//! - `speed`: limits on latency, which only a benchmark enforces.
 //! - `installation`: the one process with its commands, and a shop beside it.
 //! - `one_command`: `dronedispatch up`. `orders`: the API that order generators rely on. `kv`: the guarantees of the KV.
 //! - `faults`: programs killed and stopped under load. `contract`: bad input.
@@ -39,6 +43,8 @@ mod process;
 mod register;
 mod released;
 mod shards;
+#[path = "../speed.rs"]
+mod speed;
 mod synced;
 mod system;
 mod take_over;

@@ -2,23 +2,26 @@
 
 use std::time::Duration;
 
-use etcd::testing::Etcd;
 use serde_json::json;
 
 use crate::one_command::Up;
 use crate::process::{dronedispatch, wait_until};
-use crate::system::{KvCluster, all_delivered, body, client, etcd, id_of, order, send, turn};
+use crate::system::{
+    FAST_FLIGHTS, KvCluster, all_delivered, body, client, etcd, etcd_members, order, place_new, send, turn,
+};
 
 const WITHIN: Duration = Duration::from_secs(90);
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_one_process_delivers_without_one_member_and_with_a_paused_kvfront() {
     let _turn = turn().await;
-    let Some(mut etcd) = etcd() else { return };
+    let mut etcd = etcd();
     let (data, http) = (tempfile::tempdir().expect("a folder"), client());
-    let mut up = Up::start(
+    let mut up = Up::start_with(
         data.path(),
         &["--orders", "none", "--chaos", "--backends", &etcd.backends()],
+        &FAST_FLIGHTS,
     );
     etcd.members[0].kill();
     assert_eq!(
@@ -30,22 +33,19 @@ async fn the_one_process_delivers_without_one_member_and_with_a_paused_kvfront()
         .status(),
         200
     );
-    let accepted = send(
-        http.post(format!("{}/deliveries", up.lb))
-            .header("Idempotency-Key", "one")
-            .json(&order(3)),
-    )
-    .await;
-    assert_eq!(accepted.status(), 201);
-    all_delivered(&http, &up.lb, &[id_of(accepted).await], WITHIN).await;
+    let accepted = place_new(&http, &up.lb, &order(3), "one").await;
+    let id = accepted["id"].as_str().expect("an id").to_owned();
+    all_delivered(&http, &up.lb, &[id], WITHIN).await;
     let says = body(send(http.get(format!("{}/cluster", up.lb))).await).await["kv"]["says"].take();
     assert_eq!((&says["engine"], &says["up"]), (&json!("etcd"), &json!(2)));
     up.stop();
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn with_client_certificates_and_only_with_the_right_time() {
-    let Some(mut etcd) = Etcd::new(1) else { return };
+    let _turn = turn().await;
+    let mut etcd = etcd_members(1);
     let folder = tempfile::tempdir().expect("a folder");
     let file = |name: &str| folder.path().join(name).display().to_string();
     dronedispatch(&["certs", &file("certs")]).await.expect("certificates");
@@ -88,8 +88,10 @@ async fn with_client_certificates_and_only_with_the_right_time() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn old_tombstones_leave_nothing_behind_but_fences() {
-    let Some(mut etcd) = Etcd::new(1) else { return };
+    let _turn = turn().await;
+    let mut etcd = etcd_members(1);
     etcd.start(&[]);
     let clock = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&clock, "-40000").expect("a file");

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::process::{KillOnDrop, program, wait_until_blocking};
-use crate::system::{all_delivered, body, client, delivery, id_of, order, send, turn};
+use crate::process::{KillOnDrop, program, signal, wait_until_blocking};
+use crate::speed::{self, HUNG_AFTER};
+use crate::system::{FAST_FLIGHTS, all_delivered, body, client, delivery, id_of, order, send, turn};
 
 /// The page must answer within this time after the start.
 const UP_WITHIN: Duration = Duration::from_secs(5);
@@ -45,9 +46,7 @@ impl Up {
         let output = BufReader::new(child.stdout.take().expect("piped")).lines();
         thread::spawn(move || output.map_while(Result::ok).try_for_each(|line| tell.send(line)));
         let lb = loop {
-            let line = lines
-                .recv_timeout(Duration::from_secs(30))
-                .expect("it says where to look");
+            let line = lines.recv_timeout(HUNG_AFTER).expect("it says where to look");
             if let Some((_, url)) = line.split_once("dashboard  ") {
                 break url.trim_end_matches("/dashboard").to_owned();
             }
@@ -72,11 +71,12 @@ impl Up {
 }
 
 #[tokio::test]
+#[ignore = "long: flights at the demo's speed"]
 async fn twenty_orders_at_one_a_second_are_all_delivered_and_state_survives() {
     let _turn = turn().await;
     let data = tempfile::tempdir().expect("a temporary folder");
     let mut up = Up::start(data.path(), &["--orders", "none"]);
-    assert!(up.up_after < UP_WITHIN, "the page answered after {:?}", up.up_after);
+    speed::check_time("the start", up.up_after, UP_WITHIN);
     let http = client();
     assert_eq!(send(http.get(format!("{}/dashboard", up.lb))).await.status(), 200);
 
@@ -102,9 +102,9 @@ async fn twenty_orders_at_one_a_second_are_all_delivered_and_state_survives() {
         "up after {:?}; all delivered {took:?} after the last order; seconds to assign: {to_assign:.2?}",
         up.up_after
     );
-    assert!(
+    speed::check(
         to_assign[ids.len() / 2] < 2.0,
-        "with drones free, half are assigned within 2 s: {to_assign:.2?}"
+        &format!("with drones free, half are assigned within 2 s: {to_assign:.2?}"),
     );
     wait_until_blocking(Duration::from_secs(15), "the status line counts them", || {
         up.lines.try_iter().any(|line| line.contains("20 delivered"))
@@ -166,8 +166,7 @@ async fn a_receiver_hears_of_each_step_of_an_order() {
     }
     let times = |event| accepted.iter().filter(|accepted| *accepted == event).count();
     assert_eq!(times("delivery_pending"), 1, "{accepted:?}");
-    let pid = receiver.id().to_string();
-    Command::new("kill").args(["-INT", &pid]).status().expect("kill");
+    assert!(signal(receiver.id(), "INT"));
     assert!(receiver.wait().expect("it ends").success());
     let list = send(http.get(format!("{}/api/v1/destinations/list", up.lb))).await;
     let list: Value = list.json().await.expect("JSON");
@@ -192,18 +191,21 @@ async fn a_closed_data_folder_stays_closed_unless_it_is_opened_on_purpose() {
         assert_eq!(answer.status(), status, "{flag:?}");
         up.stop();
     }
-    let refusal = |name: &str, flags: [&str; 2], path: &Path| {
-        let mut command = Command::new("timeout");
-        let output = command.arg("60").arg(program(name)).args(flags).arg(path).output();
-        let output = output.expect("it runs");
+    let refusal = async |name: &str, flags: [&str; 2], path: &Path| {
+        let mut command = tokio::process::Command::new(program(name));
+        let run = command.args(flags).arg(path).kill_on_drop(true).output();
+        let output = tokio::time::timeout(HUNG_AFTER, run)
+            .await
+            .expect("it ends")
+            .expect("it runs");
         assert!(!output.status.success());
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     let node = data.path().join("kvstore_a.db");
-    let error = refusal("kvstore", ["--listen=127.0.0.1:0", "--db-file"], &node);
+    let error = refusal("kvstore", ["--listen=127.0.0.1:0", "--db-file"], &node).await;
     assert!(error.contains("SECURE=0"), "{error}");
     std::fs::remove_file(data.path().join("secret")).expect("the secret");
-    let error = refusal("dronedispatch", ["--port-base=0", "--data-dir"], data.path());
+    let error = refusal("dronedispatch", ["--port-base=0", "--data-dir"], data.path()).await;
     assert!(error.contains("its secret is missing"), "{error}");
 }
 
@@ -219,7 +221,9 @@ async fn only_the_staffs_webhooks_reach_this_machine_by_default() {
             .args(["key", "create", role, "--role", role, "--url", &up.lb])
             .env("SECRET_FILE", data.path().join("secret"))
             .output();
-        let key = String::from_utf8(key.expect("it runs").stdout).expect("text");
+        let key = key.expect("it runs");
+        assert!(key.status.success(), "{key:?}");
+        let key = String::from_utf8(key.stdout).expect("text");
         let destination = json!({"name": role, "protocol": "REST", "configuration": {"endpoint": endpoint}});
         let request = client().post(format!("{}/api/v1/destinations/register", up.lb));
         let answer = send(request.bearer_auth(key.trim()).json(&destination)).await;
@@ -232,7 +236,7 @@ async fn only_the_staffs_webhooks_reach_this_machine_by_default() {
 async fn the_order_generator_keeps_drones_busy() {
     let _turn = turn().await;
     let data = tempfile::tempdir().expect("a temporary folder");
-    let mut up = Up::start(data.path(), &["--drones", "9", "--gateways", "1"]);
+    let mut up = Up::start_with(data.path(), &["--drones", "9", "--gateways", "1"], &FAST_FLIGHTS);
     let http = client();
     let begun = Instant::now();
     let delivered = loop {

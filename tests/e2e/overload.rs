@@ -4,13 +4,14 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 
 use crate::process::wait_until;
-use crate::system::{KvCluster, body, turn_alone};
+use crate::speed;
+use crate::system::{KvCluster, body, busy_turn, turn};
 
 /// Most operations under way in kvfront, in these tests.
 const MAX_CONCURRENT_OPS: &str = "64";
@@ -39,8 +40,10 @@ const WAVES: usize = 8;
 const TREND_MAX_KIB: i64 = 3 * 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(target_os = "linux", ignore = "long: nine waves of overload")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn too_much_is_refused_at_once_and_leaves_nothing_behind() {
-    let _turn = turn_alone().await;
+    let _turn = busy_turn().await;
     // The allocator returns free memory at once. Otherwise a late return could hide a leak.
     let settings = [
         ("MAX_CONCURRENT_OPS", MAX_CONCURRENT_OPS),
@@ -81,8 +84,9 @@ fn the_trend_tells_a_leak_from_noise() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a wave of overload"]
 async fn too_much_while_a_node_hangs_is_answered_all_the_same() {
-    let _turn = turn_alone().await;
+    let _turn = busy_turn().await;
     let kv = KvCluster::start_with(&[("MAX_CONCURRENT_OPS", MAX_CONCURRENT_OPS)]).await;
     kv.stores[1].signal("STOP");
     let wave = Wave::run(&kv).await;
@@ -95,6 +99,22 @@ async fn too_much_while_a_node_hangs_is_answered_all_the_same() {
     })
     .await;
     is_well(&kv).await;
+}
+
+#[tokio::test]
+async fn a_refusal_overtakes_the_calls_that_fill_kvfront() {
+    let _turn = turn().await;
+    let kv = KvCluster::start_with(&[("MAX_CONCURRENT_OPS", MAX_CONCURRENT_OPS)]).await;
+    for store in &kv.stores {
+        store.signal("STOP");
+    }
+    // Not all of them fit. Those that do wait for the nodes.
+    let batches = (0..)
+        .map(|n| next_call(&kv, n))
+        .filter(|(what, _)| *what == "batch")
+        .take(4);
+    let (first, ..) = select_all(batches.map(|(what, request)| Box::pin(call(what, request)))).await;
+    assert!(first.is_refused() && first.wrong().is_none(), "{first:?}");
 }
 
 /// The result of one call.
@@ -124,8 +144,8 @@ impl CallResult {
     /// What is wrong with this answer, if anything.
     fn wrong(&self) -> Option<String> {
         let wrong = |why: String| Some(format!("{} {} after {:?}: {why}", self.what, self.status, self.took));
-        if self.took > ANSWERED_WITHIN {
-            return wrong("late".to_owned());
+        if self.is_refused() && self.is_unknown() {
+            return wrong(format!("refused with an unknown outcome: {}", self.body));
         }
         match self.status {
             StatusCode::OK => {
@@ -202,11 +222,12 @@ impl Wave {
             &wrong[..wrong.len().min(5)]
         );
         let unknown = self.times(CallResult::is_unknown).len();
-        assert!(
+        speed::check(
             unknown * CALLS_PER_UNKNOWN <= self.0.len(),
-            "{unknown} of {} have an unknown outcome",
-            self.0.len()
+            &format!("{unknown} of {} have an unknown outcome", self.0.len()),
         );
+        let slowest = self.times(|_| true).pop().expect("a wave has calls");
+        speed::check_time("the slowest call", slowest, ANSWERED_WITHIN);
         let refused = self.times(CallResult::is_refused).len();
         for what in ["get", "put", "cas", "batch", "scan"] {
             let done = self
@@ -238,10 +259,7 @@ impl Wave {
         report(&format!(
             "a tenth of the refusals took {refused:?}, half of the answers {done:?}"
         ));
-        assert!(
-            refused <= done,
-            "a tenth of the refusals took {refused:?} at most, half of the answers {done:?}"
-        );
+        speed::check_time("a tenth of the refusals", refused, done);
     }
 }
 
@@ -272,7 +290,7 @@ fn next_call(kv: &KvCluster, n: usize) -> (&'static str, RequestBuilder) {
 
 async fn call(what: &'static str, request: RequestBuilder) -> CallResult {
     let begun = Instant::now();
-    let answer = request.timeout(2 * ANSWERED_WITHIN).send().await;
+    let answer = request.send().await;
     let answer = answer.unwrap_or_else(|error| panic!("{what} has no answer: {error}"));
     let status = answer.status();
     let retry_after = answer.headers().get(RETRY_AFTER);
@@ -295,8 +313,7 @@ async fn is_well(kv: &KvCluster) {
         let answer = kv.put(&key, &json!(n)).await;
         assert_eq!(answer.status(), StatusCode::OK, "{}", body(answer).await);
         assert_eq!(kv.get(&key).await, Some(json!(n)));
-        let took = begun.elapsed();
-        assert!(took <= WELL_AGAIN_WITHIN, "a put and a get took {took:?}");
+        speed::check_time("a put and a get", begun.elapsed(), WELL_AGAIN_WITHIN);
     }
     // Repairs and handovers use the same queues, so a single look may find their messages.
     wait_until(

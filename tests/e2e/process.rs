@@ -9,12 +9,17 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long a program may take until it reports its address.
-const START_WITHIN: Duration = Duration::from_secs(20);
+use tokio::net::TcpSocket;
+
+use crate::speed::{self, HUNG_AFTER};
+
 /// How long a program may take to end after SIGTERM.
-pub(crate) const STOP_WITHIN: Duration = Duration::from_secs(5);
-/// How often a condition is checked.
+const STOP_WITHIN: Duration = Duration::from_secs(5);
+/// After this time a program gives up its orderly stop, and exits as if it had succeeded. So a stop that takes this long has hung.
+pub(crate) const FORCED_EXIT_AFTER: Duration = Duration::from_secs(10);
+/// How often a condition is checked, at first and in a long wait.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
+const LOOK_EVERY_MAX: Duration = Duration::from_millis(200);
 
 /// The path of the program `name`, which was built together with this test.
 pub(crate) fn program(name: &str) -> PathBuf {
@@ -53,6 +58,14 @@ pub(crate) fn setting<T: FromStr>(name: &str, default: T) -> T {
     }
 }
 
+/// Sends a signal by its name, and returns whether that worked. It uses the shell's `kill`, because small systems have no such program.
+pub(crate) fn signal(pid: u32, name: &str) -> bool {
+    let output = Command::new("sh")
+        .args(["-c", &format!("kill -s {name} {pid}")])
+        .output();
+    output.is_ok_and(|output| output.status.success())
+}
+
 /// A child process that is killed when it is dropped.
 #[derive(Debug)]
 pub(crate) struct KillOnDrop(pub(crate) Child);
@@ -64,17 +77,18 @@ impl KillOnDrop {
     }
 
     fn signal(&self, name: &str) {
-        let pid = self.0.id().to_string();
-        let status = Command::new("kill").args([&format!("-{name}"), pid.as_str()]).status();
-        assert!(status.is_ok_and(|status| status.success()), "kill -{name} {pid}");
+        let pid = self.0.id();
+        assert!(signal(pid, name), "kill -s {name} {pid}");
     }
 
-    /// Sends a signal and waits for the end. Returns how long that took; fails with `what` if it takes too long.
+    /// Sends a signal and waits for the end. Returns how long that took; fails with `what` if it hangs.
     fn stop_with(&mut self, signal: &str, within: Duration, what: &str) -> Duration {
         let begun = Instant::now();
         self.signal(signal);
         wait_until_blocking(within, what, || matches!(self.0.try_wait(), Ok(Some(_))));
-        begun.elapsed()
+        let took = begun.elapsed();
+        assert!(took < within.max(FORCED_EXIT_AFTER), "{what}: only after {took:?}");
+        took
     }
 
     /// Sends Ctrl-C and waits for a successful exit. Returns how long that took.
@@ -100,6 +114,8 @@ pub(crate) struct Process {
     /// The address it listens on. It stays the same after a restart.
     pub(crate) addr: Option<SocketAddr>,
     child: KillOnDrop,
+    /// Holds the port while the program is down, or a program of another test could get it.
+    reserved: Option<TcpSocket>,
 }
 
 impl Process {
@@ -142,6 +158,7 @@ impl Process {
             settings,
             addr: None,
             child,
+            reserved: None,
         }
     }
 
@@ -153,9 +170,10 @@ impl Process {
     /// Sends SIGKILL, so the program cannot clean up or flush.
     pub(crate) fn kill(&mut self) {
         self.child.kill();
+        self.reserved = self.addr.and_then(reserve);
     }
 
-    /// Sends SIGTERM and waits for the end. Returns how long that took; fails if it takes too long.
+    /// Sends SIGTERM and waits for the end. Returns how long that took.
     pub(crate) fn stop(&mut self) -> Duration {
         let what = format!("{} ends after SIGTERM", self.name);
         self.child.stop_with("TERM", STOP_WITHIN, &what)
@@ -202,7 +220,7 @@ impl Process {
                 show(&name, &line);
             }
         });
-        told.recv_timeout(START_WITHIN)
+        told.recv_timeout(HUNG_AFTER)
             .unwrap_or_else(|_| panic!("{} did not say where it listens", self.name))
     }
 
@@ -211,6 +229,13 @@ impl Process {
         let name = self.name.clone();
         thread::spawn(move || lines.map_while(Result::ok).for_each(|line| show(&name, &line)));
     }
+}
+
+/// Binds a port without listening. Only Linux then refuses connections, and still lets a server bind the same port.
+fn reserve(addr: SocketAddr) -> Option<TcpSocket> {
+    let socket = TcpSocket::new_v4().ok().filter(|_| cfg!(target_os = "linux"))?;
+    socket.set_reuseaddr(true).and_then(|()| socket.bind(addr)).ok()?;
+    Some(socket)
 }
 
 fn spawn(name: &str, settings: &[(String, String)], listen: Option<&str>) -> KillOnDrop {
@@ -229,22 +254,28 @@ fn spawn(name: &str, settings: &[(String, String)], listen: Option<&str>) -> Kil
     KillOnDrop(child.unwrap_or_else(|error| panic!("cannot start {name}: {error}")))
 }
 
-/// Waits for a condition. Fails with `what` if it does not become true in time.
+/// Like [`wait_until`], but blocks.
 pub(crate) fn wait_until_blocking(within: Duration, what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + within;
+    let (begun, mut unmet_for) = (Instant::now(), Duration::ZERO);
     while !condition() {
-        assert!(Instant::now() < deadline, "not within {within:?}: {what}");
+        unmet_for = begun.elapsed();
+        assert!(unmet_for < within.max(HUNG_AFTER), "not within {unmet_for:?}: {what}");
         thread::sleep(LOOK_EVERY);
     }
+    speed::check_time(what, unmet_for, within);
 }
 
-/// Waits for a condition, and returns how long that took. Fails with `what` if it does not become true in time.
+/// Waits for a condition, and returns how long that took. Fails with `what` if it does not become true. A time `within` that is shorter than
+/// [`HUNG_AFTER`] is a limit on [`speed`].
 pub(crate) async fn wait_until(within: Duration, what: &str, mut condition: impl AsyncFnMut() -> bool) -> Duration {
-    let begun = Instant::now();
+    let (begun, mut unmet_for) = (Instant::now(), Duration::ZERO);
     while !condition().await {
-        assert!(begun.elapsed() < within, "not within {within:?}: {what}");
-        tokio::time::sleep(LOOK_EVERY).await;
+        unmet_for = begun.elapsed();
+        assert!(unmet_for < within.max(HUNG_AFTER), "not within {unmet_for:?}: {what}");
+        // Asking takes processor time from the programs, so a long wait asks less often.
+        tokio::time::sleep((unmet_for / 20).clamp(LOOK_EVERY, LOOK_EVERY_MAX)).await;
     }
+    speed::check_time(what, unmet_for, within);
     begun.elapsed()
 }
 

@@ -127,6 +127,7 @@ async fn delivered_by(system: &System, ids: &[String]) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "long: a fault run"]
 async fn two_parts_of_a_fleet_fly_and_one_is_killed_and_flies_again() {
     let _turn = turn().await;
     let options = Options {

@@ -1,62 +1,67 @@
 //! All programs, connected as in the compose file.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bus::testing::Broker;
+use etcd::testing::Etcd;
+use futures_util::future::join_all;
+use jobs::testing::Server;
 use reqwest::{Client, RequestBuilder, Response};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::process::{Process, wait_until};
+use crate::speed::{self, HUNG_AFTER};
 
-/// Number of whole systems at a time. They mostly wait for flying drones, but two cores cannot run more of them and keep the promised
-/// times.
-static TURNS: Semaphore = Semaphore::const_new(AT_ONCE as usize);
-const AT_ONCE: u32 = 2;
+/// Shares of the machine. More systems at once would miss the programs' own deadlines on two cores, and a fault run of a fixed length would
+/// get fewer operations done.
+static TURNS: Semaphore = Semaphore::const_new(4);
+
+/// Lets drones cross the city in two seconds, for tests that only wait for them to arrive.
+pub(crate) const FAST_FLIGHTS: [(&str, &str); 2] = [("TIME_SCALE", "400"), ("CHARGE_PER_TICK", "20")];
 
 /// How long a system may take until it answers.
 const READY_WITHIN: Duration = Duration::from_secs(30);
 
-/// Waits until this test may run a whole system.
+/// Waits until this test may run a system under light load.
 pub(crate) async fn turn() -> SemaphorePermit<'static> {
     TURNS.acquire().await.expect("it is never closed")
 }
 
-/// Waits until no other test runs a whole system, and prevents new ones. For tests that overload the machine and measure times.
-pub(crate) async fn turn_alone() -> SemaphorePermit<'static> {
-    TURNS.acquire_many(AT_ONCE).await.expect("it is never closed")
+/// Waits until this test may run a system that keeps a processor busy.
+pub(crate) async fn busy_turn() -> SemaphorePermit<'static> {
+    TURNS.acquire_many(2).await.expect("it is never closed")
 }
 
-/// Starts a RabbitMQ for this test. None if RabbitMQ is not installed, which is a failure in CI.
-#[expect(clippy::print_stderr, reason = "tells why a test was skipped")]
-pub(crate) async fn broker() -> Option<Broker> {
-    if !Broker::installed() {
-        assert_ne!(
-            std::env::var("CI").as_deref(),
-            Ok("true"),
-            "RabbitMQ is missing: install the package rabbitmq-server"
-        );
-        eprintln!("skipped: RabbitMQ is not installed (package rabbitmq-server)");
-        return None;
-    }
+/// Starts a RabbitMQ for this test.
+pub(crate) async fn broker() -> Broker {
     let started = tokio::task::spawn_blocking(Broker::start).await;
-    Some(started.expect("no panic").expect("a broker"))
+    started.expect("no panic").expect("this test needs RabbitMQ")
 }
 
-/// Starts three members of etcd. None if it is not installed, which is a failure in CI.
-pub(crate) fn etcd() -> Option<etcd::testing::Etcd> {
-    let mut etcd = etcd::testing::Etcd::new(3)?;
+/// The PostgreSQL that all tests share.
+pub(crate) fn postgresql() -> &'static Server {
+    Server::shared().expect("this test needs PostgreSQL: install the package postgresql")
+}
+
+/// Members of etcd that do not run yet.
+pub(crate) fn etcd_members(members: usize) -> Etcd {
+    Etcd::new(members).expect("this test needs etcd: install the packages etcd-server and etcd-client")
+}
+
+/// Starts three members of etcd.
+pub(crate) fn etcd() -> Etcd {
+    let mut etcd = etcd_members(3);
     etcd.start(&[]);
-    Some(etcd)
+    etcd
 }
 
-/// A client that gives up after the time a user would wait.
+/// A client that gives up only on a program that hangs.
 pub(crate) fn client() -> Client {
     Client::builder()
         .no_proxy()
-        .timeout(Duration::from_secs(10))
+        .timeout(HUNG_AFTER)
         .build()
         .expect("no TLS, nothing to fail")
 }
@@ -168,6 +173,16 @@ pub(crate) struct Options<'a> {
     pub(crate) shards: u32,
 }
 
+impl Options<'_> {
+    /// The default system with [`FAST_FLIGHTS`].
+    pub(crate) fn fast() -> Self {
+        Self {
+            settings: FAST_FLIGHTS.to_vec(),
+            ..Self::default()
+        }
+    }
+}
+
 /// Every program.
 pub(crate) struct System {
     pub(crate) kv: KvCluster,
@@ -270,6 +285,36 @@ impl System {
     }
 }
 
+/// How many requests lb has sent to a second gateway.
+pub(crate) async fn lb_retries(http: &Client, lb: &str) -> u64 {
+    let text = send(http.get(format!("{lb}/metrics")))
+        .await
+        .text()
+        .await
+        .expect("text");
+    let count = text.lines().find_map(|line| line.strip_prefix("lb_retries_total "));
+    count
+        .and_then(|count| count.parse().ok())
+        .expect("lb counts its retries")
+}
+
+/// Posts an order with a new key, once, and returns its record. The answer must be 201, unless lb has repeated the request because its
+/// gateway was silent for 3 s: the second gateway may then find the order, and answer 200.
+pub(crate) async fn place_new(http: &Client, lb: &str, order: &Value, key: &str) -> Value {
+    let retries = lb_retries(http, lb).await;
+    let answer = send(
+        http.post(format!("{lb}/deliveries"))
+            .json(order)
+            .header("Idempotency-Key", key),
+    )
+    .await;
+    let (status, record) = (answer.status(), body(answer).await);
+    let was_repeated = status == 200 && lb_retries(http, lb).await > retries;
+    assert!(status == 201 || was_repeated, "order {key}: {status} {record}");
+    speed::check(!was_repeated, &format!("lb has repeated order {key}"));
+    record
+}
+
 /// The record of a delivery; null if the system does not answer.
 pub(crate) async fn delivery(http: &Client, lb: &str, id: &str) -> Value {
     match http.get(format!("{lb}/deliveries/{id}")).send().await {
@@ -281,25 +326,15 @@ pub(crate) async fn delivery(http: &Client, lb: &str, id: &str) -> Value {
 /// Waits until every order is delivered. If that fails, shows the state of the others.
 pub(crate) async fn all_delivered(http: &Client, lb: &str, ids: &[String], within: Duration) -> Duration {
     let begun = std::time::Instant::now();
-    let mut open: BTreeMap<&String, Value> = ids.iter().map(|id| (id, Value::Null)).collect();
-    while !open.is_empty() {
-        for id in open.keys().copied().cloned().collect::<Vec<_>>() {
-            let record = delivery(http, lb, &id).await;
-            if record["status"] == "delivered" {
-                open.remove(&id);
-            } else {
-                open.insert(
-                    ids.iter().find(|known| **known == id).expect("it came from there"),
-                    record,
-                );
+    for (done, id) in ids.iter().enumerate() {
+        while delivery(http, lb, id).await["status"] != "delivered" {
+            if begun.elapsed() > within {
+                let mut open = join_all(ids[done..].iter().map(async |id| (id, delivery(http, lb, id).await))).await;
+                open.retain(|(_, record)| record["status"] != "delivered");
+                panic!("not delivered within {within:?}: {open:#?}");
             }
+            tokio::time::sleep(Duration::from_millis(200)).await;
         }
-        assert!(
-            begun.elapsed() < within,
-            "not delivered within {within:?}: {:#?}",
-            open.values()
-        );
-        tokio::time::sleep(Duration::from_millis(200)).await;
     }
     begun.elapsed()
 }

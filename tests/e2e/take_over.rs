@@ -13,20 +13,21 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::MissedTickBehavior;
 
 use crate::process::{Process, wait_until};
-use crate::system::{Options, System, body, broker, id_of, order, send, turn};
+use crate::speed::{self, HUNG_AFTER};
+use crate::system::{Options, System, body, broker, delivery, id_of, order, send, turn};
 
 /// How long an order may have no drone after the kill, or after it was placed, in seconds. This is the guarantee in docs/dispatch.md.
 const ASSIGNED_WITHIN_SEC: f64 = 3.0;
-/// Number of attempts. An overloaded machine delays everybody for a moment, and that is not what this test checks.
-const ATTEMPTS: u32 = 3;
-/// How long the test may take to find out.
-const PATIENCE: Duration = Duration::from_secs(20);
 /// Time between two orders. It is long enough that there is always a free drone.
 const ORDER_EVERY: Duration = Duration::from_millis(300);
 /// Number of orders after a kill, and while a dispatcher is paused before it.
 const ORDERS_AFTER: usize = 8;
+/// Customers pause while an order has no drone after so many later ones, or a slow machine would never catch up. They take longer to place
+/// than [`ASSIGNED_WITHIN_SEC`].
+const BACKLOG_MAX: usize = 2 * ORDERS_AFTER;
 
 /// The state that a dispatcher leaves behind when it is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,11 +51,18 @@ struct Customers {
 
 impl Customers {
     fn start(system: &System) -> Self {
-        let (http, url) = (system.http.clone(), system.url("/deliveries"));
+        let (http, lb, url) = (system.http.clone(), system.lb.url(), system.url("/deliveries"));
         let (tell, ids) = mpsc::unbounded_channel();
         let ordering = tokio::spawn(async move {
             let mut ticks = tokio::time::interval(ORDER_EVERY);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let mut sent: Vec<String> = Vec::new();
             for number in 1.. {
+                if let Some(earlier) = sent.iter().nth_back(BACKLOG_MAX) {
+                    while delivery(&http, &lb, earlier).await["assigned_at"].is_null() {
+                        ticks.tick().await;
+                    }
+                }
                 ticks.tick().await;
                 let request = http.post(&url).json(&order(number));
                 let request = request.header("Idempotency-Key", format!("take-over-{number}"));
@@ -67,7 +75,9 @@ impl Customers {
                         status => panic!("order {number}: {status} {}", body(answer).await),
                     }
                 };
-                if tell.send(id_of(accepted).await).is_err() {
+                let id = id_of(accepted).await;
+                sent.push(id.clone());
+                if tell.send(id).is_err() {
                     return;
                 }
             }
@@ -83,7 +93,7 @@ impl Customers {
     /// Waits until this many more orders are accepted.
     async fn accepted(&mut self, more: usize) {
         for _ in 0..more {
-            let id = tokio::time::timeout(PATIENCE, self.ids.recv()).await;
+            let id = tokio::time::timeout(HUNG_AFTER, self.ids.recv()).await;
             self.placed
                 .push(id.expect("orders keep coming in").expect("all are accepted"));
         }
@@ -142,7 +152,7 @@ impl Trap {
     /// Sets the trap, and waits for the request that it stops. Returns its body.
     async fn catch(&mut self) -> Value {
         self.is_set.store(true, Ordering::SeqCst);
-        let caught = tokio::time::timeout(PATIENCE, self.caught.recv()).await;
+        let caught = tokio::time::timeout(HUNG_AFTER, self.caught.recv()).await;
         caught
             .expect("it assigns something in time")
             .expect("the wire is there")
@@ -228,6 +238,8 @@ async fn kill_another(system: &System, customers: &mut Customers, left: LeftBehi
         customers.accepted(ORDERS_AFTER).await;
     } else {
         let caught = trap.catch().await;
+        // The locks last a second. The other dispatcher must not take over before the scene is set.
+        system.dispatcher.signal("STOP");
         let id = caught["ops"][1]["new"]["id"]
             .as_str()
             .expect("an order has an id")
@@ -241,6 +253,7 @@ async fn kill_another(system: &System, customers: &mut Customers, left: LeftBehi
         let record = system.kv.get(&format!("delivery:{id}")).await.expect("it is there");
         assert_eq!(record["status"], "pending", "it had not been assigned: {record}");
         customers.placed.push(id);
+        system.dispatcher.signal("CONT");
     }
     let killed_at = clock::unix_sec();
     tokio::task::block_in_place(|| victim.kill());
@@ -249,7 +262,7 @@ async fn kill_another(system: &System, customers: &mut Customers, left: LeftBehi
 
 /// Waits until this dispatcher has assigned an order.
 async fn at_work(system: &System, dispatcher: &Process) {
-    wait_until(PATIENCE, "the second dispatcher assigns orders, too", async || {
+    wait_until(HUNG_AFTER, "the second dispatcher assigns orders, too", async || {
         metric(
             system,
             dispatcher,
@@ -272,7 +285,7 @@ async fn metric(system: &System, process: &Process, name: &str) -> f64 {
 /// How long an order had no drone after `since`, or after it was placed, in seconds.
 async fn waited_sec(system: &System, id: &str, since: f64) -> f64 {
     let mut record = Value::Null;
-    wait_until(PATIENCE, &format!("order {id} is assigned"), async || {
+    wait_until(HUNG_AFTER, &format!("order {id} is assigned"), async || {
         record = system.delivery(id).await;
         record["assigned_at"].is_number()
     })
@@ -295,9 +308,10 @@ async fn longest_sec(system: &System, customers: &mut Customers, left: LeftBehin
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs RabbitMQ"]
 async fn whatever_a_killed_dispatcher_was_at_has_a_drone_within_three_seconds() {
     let _turn = turn().await;
-    let Some(broker) = broker().await else { return };
+    let broker = broker().await;
     let options = Options {
         rabbit_url: Some(broker.url.clone()),
         // There must always be a free drone. So all drones work, cross the city in a second or two, and hardly ever charge.
@@ -308,19 +322,10 @@ async fn whatever_a_killed_dispatcher_was_at_has_a_drone_within_three_seconds() 
     let mut customers = Customers::start(&system);
     customers.accepted(ORDERS_AFTER).await;
     for left in [LeftBehind::Locks, LeftBehind::HalfMade, LeftBehind::Messages] {
-        let mut waited_sec = f64::INFINITY;
-        for _ in 0..ATTEMPTS {
-            let longest_sec = longest_sec(&system, &mut customers, left).await;
-            println!("{left:?} left behind: no order was without a drone for more than {longest_sec:.2} s");
-            waited_sec = waited_sec.min(longest_sec);
-            if waited_sec <= ASSIGNED_WITHIN_SEC {
-                break;
-            }
-        }
-        assert!(
-            waited_sec <= ASSIGNED_WITHIN_SEC,
-            "{left:?}: {waited_sec:.2} s without a drone"
-        );
+        let longest_sec = longest_sec(&system, &mut customers, left).await;
+        let found = format!("{left:?} left behind: an order was without a drone for {longest_sec:.2} s");
+        println!("{found}");
+        speed::check(longest_sec <= ASSIGNED_WITHIN_SEC, &found);
     }
     let repaired = metric(&system, &system.dispatcher, "dispatcher_repairs_total{kind=\"assign\"}").await;
     assert!(repaired > 0.0, "the half-made assignment was finished by reconciling");

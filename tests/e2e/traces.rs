@@ -115,9 +115,10 @@ fn way_up<'a>(trace: &'a BTreeMap<String, Span>, from: &'a Span) -> Option<Vec<&
 }
 
 #[tokio::test]
+#[ignore = "needs RabbitMQ"]
 async fn an_order_is_one_trace_from_lb_to_delivered() {
     let _turn = turn().await;
-    let Some(broker) = broker().await else { return };
+    let broker = broker().await;
     let (collector, collector_url) = Collector::start().await;
     let system = System::start(Options {
         settings: vec![

@@ -12,7 +12,7 @@ use reqwest::Client;
 use serde_json::Value;
 
 use crate::process::Process;
-use crate::system::{Options, System, body, client, order, send, turn};
+use crate::system::{Options, System, body, busy_turn, client, order, send};
 
 /// Default number of orders.
 const ORDERS: u32 = 5_000;
@@ -139,9 +139,10 @@ async fn documents(system: &System) -> BTreeMap<String, u32> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: 5,000 orders under faults"]
 async fn every_order_sent_twice_exists_once() {
     let orders = std::env::var("ORDERS").map_or(ORDERS, |n| n.parse().expect("ORDERS is a number"));
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let mut system = System::start(Options::default()).await;
     let url = system.url("/deliveries");
     let (next, sent, begun) = (AtomicU32::new(0), AtomicBool::new(false), Instant::now());

@@ -8,10 +8,10 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use crate::one_command::Up;
-use crate::process::{program, wait_until};
-use crate::system::{body, client, send, turn};
+use crate::process::{program, signal, wait_until};
+use crate::system::{FAST_FLIGHTS, body, client, send, turn};
 
-/// Two flights of a few kilometres at the demo's speed take half of this.
+/// The longest wait for a workflow or a command.
 const DONE_WITHIN: Duration = Duration::from_secs(120);
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../workflow/examples");
@@ -61,7 +61,7 @@ fn point(lat: f64, lon: f64) -> Value {
 async fn the_examples_fly_wait_for_people_and_refund() {
     let _turn = turn().await;
     let data = tempfile::tempdir().expect("a temporary folder");
-    let mut up = Up::start(data.path(), &["--orders", "none"]);
+    let mut up = Up::start_with(data.path(), &["--orders", "none"], &FAST_FLIGHTS);
     let (shell, http) = (Shell { lb: up.lb.clone() }, client());
     let (from, via, to) = (point(41.89, 12.49), point(41.90, 12.48), point(41.91, 12.47));
     let orders = async |status: &str| {
@@ -123,8 +123,7 @@ async fn the_examples_fly_wait_for_people_and_refund() {
         "{charge}"
     );
     assert!(refund.starts_with("DELETE /charges/1"), "{refund}");
-    let pid = payments.id().expect("it runs").to_string();
-    Command::new("kill").args(["-INT", &pid]).status().await.expect("kill");
+    assert!(signal(payments.id().expect("it runs"), "INT"));
     assert!(payments.wait().await.expect("it ends").success());
     let services = body(send(http.get(format!("{}/api/v1/services", up.lb))).await).await;
     assert!(!services.to_string().contains("payments"), "{services}");
@@ -172,7 +171,7 @@ async fn five_parcels_are_checked_stored_approved_and_delivered() {
         .workflow(0, &["check", "--strict", &file, "--input", &input])
         .await;
 
-    let mut up = Up::start(&data.path().join("data"), &["--orders", "none"]);
+    let mut up = Up::start_with(&data.path().join("data"), &["--orders", "none"], &FAST_FLIGHTS);
     let shell = Shell { lb: up.lb.clone() };
     assert_shows(&shell.workflow(2, &["store", first_try]).await, &findings);
     assert_shows(
@@ -228,7 +227,7 @@ async fn five_parcels_are_checked_stored_approved_and_delivered() {
 async fn loops_through_the_distributor_and_through_orders_end() {
     let _turn = turn().await;
     let data = tempfile::tempdir().expect("a temporary folder");
-    let mut up = Up::start(data.path(), &["--orders", "none"]);
+    let mut up = Up::start_with(data.path(), &["--orders", "none"], &FAST_FLIGHTS);
     let (api, http) = (format!("{}/api/v1", up.lb), client());
     let post = async |path: &str, json: Value| {
         let response = send(http.post(format!("{api}{path}")).json(&json)).await;

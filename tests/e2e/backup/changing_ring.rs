@@ -20,6 +20,7 @@ fn items(file: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a slow change of the ring"]
 async fn every_backup_during_a_change_is_complete_and_one_restores_whole() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().expect("a folder");

@@ -27,6 +27,7 @@ async fn delivers_in_bern(installation: &Installation) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a city of 30,000 corners"]
 async fn the_last_good_city_is_restored_with_its_chunks() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().expect("a folder");

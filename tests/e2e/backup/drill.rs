@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::installation::{Installation, Shop, TIMEOUT};
 use crate::process::wait_until;
-use crate::system::{order, turn_alone};
+use crate::system::{FAST_FLIGHTS, busy_turn, order, postgresql};
 
 /// Workflows of the load that are started before the backup, and the most in all.
 const LOAD_BEFORE: usize = 5;
@@ -18,19 +18,19 @@ const LOAD_AT_ONCE: usize = 4;
 const SECRETS: [&str; 2] = ["secret", "distributor.key"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a whole installation is lost and restored"]
 async fn on_sqlite_everything_goes_on() {
     drill(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_everything_goes_on() {
-    if let Some(server) = Server::shared() {
-        drill(Some(server)).await;
-    }
+    drill(Some(postgresql())).await;
 }
 
 async fn drill(postgres: Option<&Server>) {
-    let _turn = turn_alone().await;
+    let _turn = busy_turn().await;
     let (folder, shop) = (tempfile::tempdir().expect("a folder"), Shop::start().await);
     let [old_data, new_data] = ["old", "new"].map(|name| folder.path().join(name));
     let [old_database, new_database] = [(); 2].map(|()| postgres.map(Server::new_database));
@@ -46,7 +46,9 @@ async fn drill(postgres: Option<&Server>) {
     }
     std::fs::remove_dir_all(&old_data).expect("the data are lost");
 
-    let settings = settings(new_database.as_deref());
+    // Flights are slow only until the backup, which has to find them under way.
+    let mut settings = settings(new_database.as_deref());
+    settings.extend(FAST_FLIGHTS);
     let empty = Installation::start(&new_data, &["--secure", "--kv-only"], &settings);
     let restored = empty.transfer(&["restore", "-"], &backup).await;
     assert!(

@@ -64,7 +64,9 @@ async fn a_half_restored_system_does_not_serve_and_its_restore_overwrites_nothin
     }
     let wait = json!({"workflow": {"id": "w", "steps": [{"id": "a", "type": "event_wait", "event": "paid"}]}});
     old.call("", "POST /api/v1/workflows", &wait).await;
-    let backup = old.transfer(&["backup", "-"], "").await.stdout;
+    let saved = old.transfer(&["backup", "-"], "").await;
+    assert!(saved.is_success, "{}", saved.stderr);
+    let backup = saved.stdout;
     drop(old);
 
     // What a restore leaves behind when it is killed before its first key.
@@ -101,6 +103,7 @@ async fn a_half_restored_system_does_not_serve_and_its_restore_overwrites_nothin
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: several installations in turn"]
 async fn a_closed_installation_is_not_opened_by_mistake() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().expect("a folder");

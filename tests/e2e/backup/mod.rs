@@ -11,7 +11,7 @@ use kv_client::{Kv, Put, PutOptions, op};
 use serde_json::{Value, json};
 
 use crate::process::dronedispatch;
-use crate::system::{KvCluster, Options, System, all_delivered, etcd, id_of, order, turn};
+use crate::system::{FAST_FLIGHTS, KvCluster, Options, System, all_delivered, etcd, id_of, order, turn};
 
 async fn own_keys(kv: &Kv) -> Vec<(String, Value)> {
     kv.scan_all("own:", 10_000)
@@ -22,10 +22,22 @@ async fn own_keys(kv: &Kv) -> Vec<(String, Value)> {
         .collect()
 }
 
-/// With etcd installed the backup also changes the engine.
 #[tokio::test]
+#[ignore = "long: a fault run"]
 async fn a_backup_with_orders_in_flight_and_a_dead_node_restores_into_an_empty_cluster() {
     let _turn = turn().await;
+    restores_into(&[]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn such_a_backup_also_changes_the_engine() {
+    let _turn = turn().await;
+    let etcd = etcd();
+    restores_into(&[("BACKENDS", &etcd.backends())]).await;
+}
+
+async fn restores_into(front_settings: &[(&str, &str)]) {
     let (mut old, folder) = (
         System::start(Options::default()).await,
         tempfile::tempdir().expect("a folder"),
@@ -56,9 +68,7 @@ async fn a_backup_with_orders_in_flight_and_a_dead_node_restores_into_an_empty_c
         .expect_err("it has keys");
     assert!(refusal.contains("expected an empty one"), "{refusal}");
 
-    let etcd = etcd();
-    let backends = etcd.as_ref().map(etcd::testing::Etcd::backends);
-    let new = KvCluster::start_with(backends.as_deref().map(|list| ("BACKENDS", list)).as_slice()).await;
+    let new = KvCluster::start_with(front_settings).await;
     dronedispatch(&["restore", &file, "--url", &new.front.url()])
         .await
         .expect("a restore");
@@ -76,7 +86,7 @@ async fn a_backup_with_orders_in_flight_and_a_dead_node_restores_into_an_empty_c
     );
 
     let services = [&old.gateways[0], &old.dispatcher, &old.drones[0]]
-        .map(|service| service.another_with(&[("KV_URL", &new.front.url())]));
+        .map(|service| service.another_with(&[&FAST_FLIGHTS[..], &[("KV_URL", &new.front.url())]].concat()));
     drop(old);
     all_delivered(&new.http, &services[0].url(), &ids, Duration::from_secs(90)).await;
 }

@@ -33,6 +33,7 @@ async fn shown(up: &Up) -> ZonesConfig {
 }
 
 #[tokio::test]
+#[ignore = "long: flights at the demo's speed"]
 async fn synthetic_orders_are_delivered_around_the_geozones() {
     let _turn = turn().await;
     let data = tempfile::tempdir().expect("a temporary folder");

@@ -59,9 +59,10 @@ const DRONE_LOST_SEC: &str = "6";
 
 /// The name makes this test start among the first, because it takes long.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "needs RabbitMQ"]
 async fn a_fleet_under_random_kills_brings_every_order_to_its_end() {
     let _turn = turn().await;
-    let Some(broker) = broker().await else { return };
+    let broker = broker().await;
     let span = Duration::from_secs(setting(FLEET_SOAK_SEC, CI_SEC));
     let seed = setting(FLEET_SOAK_SEED, CI_SEED);
     report(&format!("fleet soak: {span:?}, seed {seed}"));

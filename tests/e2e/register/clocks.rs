@@ -9,7 +9,7 @@ use super::cluster::{FRONTS, STORES};
 use super::wire::{self, CallResult};
 use super::{LONG_FAULT, SHORT_FAULT, Scene};
 use crate::process::wait_until;
-use crate::system::{ok, turn};
+use crate::system::{busy_turn, ok};
 
 /// An hour, in milliseconds.
 const HOUR_MS: i64 = 3_600_000;
@@ -42,8 +42,9 @@ async fn goes_wrong(scene: &Scene, n: usize, offset_ms: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_kvstore_whose_clock_is_an_hour_behind_and_one_an_hour_ahead() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let scene = Scene::start("store-clock", 11).await;
     goes_wrong(&scene, 2, -HOUR_MS).await;
     scene.cluster.set_store_clock(2, 0);
@@ -53,8 +54,9 @@ async fn a_kvstore_whose_clock_is_an_hour_behind_and_one_an_hour_ahead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_kvstore_whose_clock_was_ahead_is_well_again_once_it_is_right() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let mut scene = Scene::start("store-clock-mended", 13).await;
     goes_wrong(&scene, 0, HOUR_MS).await;
     scene.cluster.set_store_clock(0, 0);
@@ -64,8 +66,9 @@ async fn a_kvstore_whose_clock_was_ahead_is_well_again_once_it_is_right() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_kvfront_whose_clock_is_an_hour_ahead() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let mut scene = Scene::start("front-clock", 12).await;
     scene.load.watch_gaps();
     scene.cluster.set_front_clock(0, HOUR_MS);
@@ -108,8 +111,9 @@ async fn a_kvfront_whose_clock_is_an_hour_ahead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_kvfront_whose_clock_is_wrong_makes_no_kvstore_blame_itself() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let scene = Scene::start("blame", 14).await;
     scene.load.watch_gaps();
     scene.cluster.set_front_clock(0, HOUR_MS);

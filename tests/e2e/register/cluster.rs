@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use super::proxy::{Proxy, Wire};
 use super::soak::SOAK_SEC;
 use crate::process::{Process, program, wait_until};
+use crate::speed::HUNG_AFTER;
 use crate::system::{body, client};
 
 /// Runs a kvstore whose disk can be made full.
@@ -35,8 +36,6 @@ const READY_WITHIN: Duration = Duration::from_secs(20);
 const BACK_WITHIN: Duration = Duration::from_secs(60);
 /// How often the status of the cluster is requested.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long a kvstore may take to refuse its database.
-const REFUSES_WITHIN: Duration = Duration::from_secs(10);
 /// Bytes that each file on a "full" disk can still grow to: less than one page of the database.
 const FULL_DISK_BYTES: u64 = 1_024;
 /// Page size of kvstore's SQLite databases.
@@ -279,7 +278,7 @@ impl Cluster {
         let mut command = tokio::process::Command::new(program("kvstore"));
         command.env("LISTEN", "127.0.0.1:0").envs(settings);
         command.stdin(Stdio::null()).kill_on_drop(true);
-        let output = timeout(REFUSES_WITHIN, command.output()).await;
+        let output = timeout(HUNG_AFTER, command.output()).await;
         let output = output.expect("it ends soon").expect("the program runs");
         (output.status, String::from_utf8_lossy(&output.stderr).into_owned())
     }
@@ -293,7 +292,8 @@ impl Cluster {
             "--fsize=unlimited:unlimited".to_owned()
         };
         let status = block_in_place(|| Command::new("prlimit").args(["--pid", &pid, &limit]).status());
-        assert!(status.is_ok_and(|status| status.success()), "prlimit {limit} of {pid}");
+        let status = status.expect("this test needs prlimit: install the package util-linux");
+        assert!(status.success(), "prlimit {limit} of {pid}");
     }
 
     /// The process id of a store.

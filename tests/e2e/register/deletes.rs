@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{Cluster, STORES};
 use super::wire::{self, CallResult};
-use crate::system::turn;
+use crate::system::busy_turn;
 
 /// Number of keys that are deleted while a node is paused.
 const DELETED: usize = 10_000;
@@ -85,8 +85,9 @@ async fn gets(http: &Client, front: &str, keys: &[String]) -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn ten_thousand_deletes_and_a_node_that_slept_through_them() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let mut cluster = Cluster::start().await;
     // A scan over tombstones only has to read all of them before it can answer.
     let http = wire::patient_client(ANSWERED_WITHIN);

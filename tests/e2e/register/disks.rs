@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::cluster::Cluster;
 use super::{SHORT_FAULT, Scene};
 use crate::process::wait_until;
-use crate::system::{ok, turn};
+use crate::system::{busy_turn, ok};
 
 /// How long a node may take to report that its disk is full, or that there is room again.
 const SAYS_SO_WITHIN: Duration = Duration::from_secs(5);
@@ -15,8 +15,9 @@ async fn says_it_is_well(cluster: &Cluster, store: usize) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "needs prlimit"]
 async fn a_full_disk_and_room_again() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let scene = Scene::start("full", 8).await;
     for n in 0..2 {
         scene.load.watch_gaps();
@@ -39,8 +40,9 @@ async fn a_full_disk_and_room_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_damaged_database_is_refused_and_replaced() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let mut scene = Scene::start("damage", 9).await;
     scene.load.watch_gaps();
     let (ended, said) = scene.cluster.start_on_damage(1).await;
@@ -61,8 +63,9 @@ async fn a_damaged_database_is_refused_and_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_new_disk_is_filled_before_it_counts() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let mut scene = Scene::start("replaced", 10).await;
     for (replaced, killed) in [(0, 1), (2, 0)] {
         scene.load.watch_gaps();

@@ -2,11 +2,12 @@
 
 use super::cluster::{FRONTS, STORES};
 use super::{LONG_FAULT, SHORT_FAULT, Scene};
-use crate::system::turn;
+use crate::system::busy_turn;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn each_kvstore_killed_in_turn() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let mut scene = Scene::start("kill", 1).await;
     for n in 0..STORES {
         scene.load.watch_gaps();
@@ -21,8 +22,9 @@ async fn each_kvstore_killed_in_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn each_kvstore_paused_in_turn_for_longer_than_every_timeout() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let scene = Scene::start("pause", 2).await;
     for n in 0..STORES {
         scene.load.watch_gaps();
@@ -35,8 +37,9 @@ async fn each_kvstore_paused_in_turn_for_longer_than_every_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_kvfront_killed_and_one_paused() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let mut scene = Scene::start("front", 3).await;
     for n in 0..FRONTS {
         let other = 1 - n;

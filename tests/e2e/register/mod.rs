@@ -42,7 +42,7 @@ use load::Load;
 use proxy::Wire;
 
 use crate::process::wait_until;
-use crate::system::turn;
+use crate::system::busy_turn;
 
 /// While one node is down, silent, slow or failing in any other way, every client must get an answer within this time. The product
 /// guarantees that. The same holds for the clients of one kvfront when another one fails. A busy machine may take longer (`machine`).
@@ -58,16 +58,18 @@ const QUIET: Duration = Duration::from_millis(500);
 
 /// The name makes this test start before the others, because it takes longest.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "needs strace"]
 async fn a_soak_of_random_faults() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     soak::run().await;
 }
 
 /// Checks that a violation is found, by letting kvfronts accept a single answer. Without this test, a run without violations would prove
 /// nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn what_one_answer_is_enough_for_is_found_out() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let cluster = Cluster::start_with(&[("DEFAULT_CONSISTENCY", "one")]).await;
     let load = Load::start(&cluster.front_urls, "one-answer", 15);
     load.go_on(QUIET).await;

@@ -5,7 +5,6 @@
 use std::sync::{Arc, RwLock};
 use std::time::{Duration, Instant};
 
-use etcd::testing::Etcd;
 use kv_client::{Kv, Options, WatchEvent};
 use serde_json::Value;
 use tokio::task::block_in_place;
@@ -14,7 +13,7 @@ use super::load::Load;
 use super::proxy::{Proxy, Wire};
 use super::{LONG_FAULT, QUIET, report};
 use crate::process::{Process, wait_until};
-use crate::system::turn;
+use crate::system::{busy_turn, etcd_members};
 
 const WITHIN: Duration = Duration::from_secs(60);
 
@@ -40,9 +39,10 @@ async fn leader(kv: &Kv) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "needs etcd"]
 async fn one_member_at_a_time_is_killed_paused_or_cut_off() {
-    let _turn = turn().await;
-    let Some(mut etcd) = Etcd::new(3) else { return };
+    let _turn = busy_turn().await;
+    let mut etcd = etcd_members(3);
     let (mut clients, mut peers) = (Vec::new(), Vec::new());
     for member in &mut etcd.members {
         clients.push(Proxy::start(member.client).await);

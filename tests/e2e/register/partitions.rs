@@ -5,15 +5,16 @@ use std::time::Duration;
 use super::cluster::STORES;
 use super::proxy::Wire;
 use super::{LONG_FAULT, SHORT_FAULT, Scene};
-use crate::system::turn;
+use crate::system::busy_turn;
 
 /// Extra delay of each message on a slow connection, in both directions. It is long enough for nodes to become suspected, but not to count
 /// as lost.
 const SLOW: Duration = Duration::from_millis(150);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_kvstore_cut_off_from_everybody() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let scene = Scene::start("isolation", 4).await;
     for (n, span) in [(0, LONG_FAULT), (1, SHORT_FAULT), (2, SHORT_FAULT)] {
         scene.load.watch_gaps();
@@ -27,8 +28,9 @@ async fn a_kvstore_cut_off_from_everybody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_kvstore_that_hears_and_is_not_heard() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let scene = Scene::start("one-way", 5).await;
     for n in 0..STORES {
         scene.load.watch_gaps();
@@ -43,8 +45,9 @@ async fn a_kvstore_that_hears_and_is_not_heard() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn a_kvfront_misses_a_kvstore_and_each_another() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let scene = Scene::start("split", 6).await;
     for (first, second) in [(0, None), (1, Some(2)), (2, Some(0))] {
         let cut = |wire| {
@@ -64,8 +67,9 @@ async fn a_kvfront_misses_a_kvstore_and_each_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "long: a fault run"]
 async fn connections_severed_and_a_slow_wire() {
-    let _turn = turn().await;
+    let _turn = busy_turn().await;
     let scene = Scene::start("slow", 7).await;
     for n in 0..STORES {
         scene.load.watch_gaps();

@@ -133,7 +133,10 @@ pub(crate) async fn run() {
     let faults = if syncs::can_fail() {
         &FAULTS[..]
     } else {
-        report("without disk errors: strace is missing, or may not attach to other programs (run it as root)");
+        let why = "strace is missing, or may not attach to other programs (run it as root)";
+        // Only `scripts/soak` goes on without it, and says so in its summary.
+        assert!(std::env::var_os(SOAK_SEC).is_some(), "{why}");
+        report(&format!("without disk errors: {why}"));
         &FAULTS[..FAULTS.len() - 1]
     };
     let mut rng = StdRng::seed_from_u64(seed);

@@ -3,6 +3,8 @@
 use std::process::{Child, Command, Stdio};
 
 use super::cluster::Cluster;
+use crate::process::{KillOnDrop, signal, wait_until_blocking};
+use crate::speed::HUNG_AFTER;
 
 /// Makes syncs fail until it is dropped.
 #[derive(Debug)]
@@ -24,22 +26,25 @@ impl FailingSyncs {
 impl Drop for FailingSyncs {
     fn drop(&mut self) {
         // Ends strace with a signal that lets it detach properly. If the store has ended, strace has too.
-        let _ = Command::new("kill")
-            .arg(self.0.id().to_string())
-            .stderr(Stdio::null())
-            .status();
+        signal(self.0.id(), "TERM");
         let _ = self.0.wait();
     }
 }
 
 /// Whether strace is installed and may attach to other processes.
 pub(crate) fn can_fail() -> bool {
-    let Ok(mut other) = Command::new("sleep").arg("0.5").spawn() else {
+    // It lives until it is traced or strace has given up, however long that takes to start.
+    let other = KillOnDrop(Command::new("sleep").arg("600").spawn().expect("sleep starts"));
+    let pid = other.0.id().to_string();
+    let Ok(mut tracer) = attach(&pid).spawn().map(KillOnDrop) else {
         return false;
     };
-    let attached = attach(&other.id().to_string()).status();
-    let _ = other.wait();
-    attached.is_ok_and(|status| status.success())
+    let is_traced =
+        || std::fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(|text| !text.contains("TracerPid:\t0"));
+    wait_until_blocking(HUNG_AFTER, "strace attaches or ends", || {
+        is_traced() || matches!(tracer.0.try_wait(), Ok(Some(_)))
+    });
+    is_traced()
 }
 
 fn attach(pid: &str) -> Command {

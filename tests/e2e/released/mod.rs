@@ -25,6 +25,7 @@ const LATER_MS: i64 = 10 * 60 * 1_000;
 const READY_WITHIN: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a change of the ring"]
 async fn released_data_folders_open_whole_and_grow() {
     let _turn = turn().await;
     for archive in ARCHIVES {

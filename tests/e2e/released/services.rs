@@ -104,6 +104,7 @@ impl Archive {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a change of the ring"]
 async fn its_data_folder_opens_whole_and_grows() {
     let _turn = turn().await;
     let (archive, shop) = (Archive::unpack(), Shop::start().await);

@@ -11,9 +11,9 @@ use serde_json::json;
 
 use super::disk::Disk;
 use super::trace::parse;
-use super::{START_TRACED, WRITTEN_WITHIN, is_whole, strace_is_missing, trace_file};
+use super::{START_TRACED, WRITTEN_WITHIN, is_whole, require_strace, trace_file};
 use crate::process::{Process, program, wait_until};
-use crate::system::{body, client, send, turn};
+use crate::system::{body, busy_turn, client, send};
 
 /// Number of writing clients. Each has its own keys.
 const WRITERS: usize = 6;
@@ -75,11 +75,10 @@ struct KeyState {
 type Keys = BTreeMap<String, KeyState>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs strace"]
 async fn what_was_answered_survives_failing_syncs_and_a_power_cut() {
-    if strace_is_missing() {
-        return;
-    }
-    let _turn = turn().await;
+    require_strace();
+    let _turn = busy_turn().await;
     let dir = tempfile::tempdir().expect("a temporary folder");
     let data = dir.path().join("data");
     std::fs::create_dir(&data).expect("a folder");

@@ -13,7 +13,7 @@ mod failing;
 mod trace;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -42,10 +42,9 @@ const COPIES: usize = 2;
 const FRAME_HEADER_BYTES: usize = 24;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs strace"]
 async fn an_acknowledged_write_was_synced_on_two_nodes_before() {
-    if strace_is_missing() {
-        return;
-    }
+    require_strace();
     let _turn = turn().await;
     let mut cluster = Traced::start().await;
     let writes = cluster.write().await;
@@ -261,28 +260,13 @@ fn synced_after(write: &Call, answer: &Call, calls: &[Call]) -> Result<u64, Stri
     }
 }
 
-/// Whether strace is installed and may be used.
-fn strace_works() -> Result<(), String> {
-    let mut probe = Command::new("strace");
-    probe.args(["-D", "-f", "-y", "-o", "/dev/null", "true"]);
-    match probe.stdin(Stdio::null()).stderr(Stdio::null()).status() {
-        Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(format!("strace may not be used here: {status}")),
-        Err(error) => Err(format!("strace cannot be started: {error}")),
-    }
-}
-
-/// Whether a test has to be skipped because strace is missing. In CI that is a failure.
-#[expect(clippy::print_stderr, reason = "a test's report")]
-fn strace_is_missing() -> bool {
-    let Err(reason) = strace_works() else { return false };
-    assert_ne!(
-        std::env::var("CI").as_deref(),
-        Ok("true"),
-        "strace is needed (package strace): {reason}"
-    );
-    eprintln!("skipped: {reason} (package strace)");
-    true
+/// Fails unless strace is installed and may be used.
+fn require_strace() {
+    let probe = Command::new("strace")
+        .args(["-D", "-f", "-y", "-o", "/dev/null", "true"])
+        .output();
+    let probe = probe.expect("this test needs strace: install the package strace");
+    assert!(probe.status.success(), "strace may not be used here: {probe:?}");
 }
 
 #[cfg(test)]
