@@ -24,12 +24,12 @@ import urllib.request
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
 
-from one_process import LOGS, Checks, running_system  # noqa: E402
+from one_process import LOGS, PATIENCE_SEC, Checks, running_system  # noqa: E402
 
 LOG = LOGS / "api-system.log"
 
-EVENT_SEC = 10  # until an event arrives
-LINE_SEC = 10  # until the access log has a line
+EVENT_SEC = PATIENCE_SEC  # until an event arrives
+LINE_SEC = PATIENCE_SEC  # until the access log has a line
 SCHEMATHESIS_SEC = 600  # longest run of the generated requests
 EXAMPLES = 20  # generated requests per operation and kind
 
@@ -63,6 +63,8 @@ def generated_requests(checks: Checks, server: str, url: str, seed: int, below: 
         "--continue-on-failure",
         f"--max-examples={EXAMPLES}",
         f"--seed={seed}",
+        f"--request-timeout={PATIENCE_SEC}",
+        "--suppress-health-check=too_slow",  # it judges how fast this machine generates requests
     ]
     receiver = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Receiver)
     threading.Thread(target=receiver.serve_forever, daemon=True).start()

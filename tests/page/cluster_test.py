@@ -16,14 +16,15 @@ import sys
 import threading
 import urllib.request
 
-from checks import CHROMIUM_ARGUMENTS, ROOT, Checks, chromium, wait_for
-from page_test import LOG, demo
+from checks import CHROMIUM_ARGUMENTS, LOGS, PATIENCE_SEC, ROOT, Checks, chromium, new_page, promised, wait_for
+from page_test import QUICK, demo
 from people import serious_faults
 from playwright.sync_api import Browser, Page, sync_playwright
 from words import speaks_both
 
-SHOWN_SEC = 30  # until the page shows a change
-TOLD_SEC = 5  # until the page tells of an outage, and of its end: its guarantee
+LOG = LOGS / "cluster-system.log"
+SHOWN_SEC = PATIENCE_SEC  # until the page shows a change
+TOLD_SEC = promised(5)  # until the page tells of an outage, and of its end: its guarantee
 EXPERIMENTS_SEC = 420  # until all five have ended, on a busy machine
 EXPERIMENTS = ["stop", "pause", "wipe", "bus", "gateway"]
 NODES = ["kvstore_a", "kvstore_b", "kvstore_c"]
@@ -59,7 +60,7 @@ def look_at_whole(checks: Checks, page: Page, url: str) -> None:
     page.get_by_role("link", name="Cluster").click()
     whole = wait_for(lambda: all(state(page, node) == "up" for node in NODES), SHOWN_SEC, page)
     checks.check("all three nodes are shown up", whole, [state(page, node) for node in NODES])
-    checks.check("they are counted", page.get_by_test_id("cluster-up").inner_text() == "3/3")
+    checks.check("they are counted", wait_for(lambda: page.get_by_test_id("cluster-up").inner_text() == "3/3", SHOWN_SEC, page))
     words = page.locator("#ring-table tr").all_inner_texts()
     shares = [float(row.split("\t")[1].rstrip(" %")) for row in page.locator("#ring-table tr").evaluate_all(
         "rows => rows.map(row => [...row.cells].map(cell => cell.textContent).join('\\t'))")]
@@ -82,7 +83,7 @@ def look_at_journey(checks: Checks, page: Page, url: str) -> None:
     page.get_by_test_id("journey-key").press("Enter")
     rows = page.get_by_test_id("journey-row")
     checks.check("a key's journey has its three nodes", wait_for(lambda: rows.count() == 3, SHOWN_SEC, page))
-    with urllib.request.urlopen(f"{url}/cluster/keys/zones_config", timeout=10) as answer:
+    with urllib.request.urlopen(f"{url}/cluster/keys/zones_config", timeout=PATIENCE_SEC) as answer:
         told = [node["name"] for node in json.load(answer)["nodes"]]
     shown = [rows.nth(place).get_attribute("data-node") for place in range(rows.count())]
     checks.check("in the order of the preference list", shown == told, (shown, told))
@@ -98,7 +99,7 @@ def node_goes_and_comes(checks: Checks, page: Page) -> None:
     checks.check("in words, too", word == "down", word)
     dimmed = page.locator(".ring-piece[data-state=down]").count()
     checks.check("its ranges are dimmed on the ring", dimmed == 2, dimmed)
-    checks.check("the others are shown up", [state(page, "kvstore_a"), state(page, "kvstore_c")] == ["up", "up"])
+    checks.check("the others are shown up", wait_for(lambda: state(page, "kvstore_a") == state(page, "kvstore_c") == "up", SHOWN_SEC, page))
     picture(page, "down")
     press(page, "start", "kvstore_b")
     back = wait_for(lambda: state(page, "kvstore_b") == "up", SHOWN_SEC, page)
@@ -125,7 +126,7 @@ def look_at_webhooks(checks: Checks, page: Page, url: str) -> None:
     threading.Thread(target=server.serve_forever, daemon=True).start()
     receiver = {"name": "shop", "protocol": "REST", "configuration": {"endpoint": f"http://127.0.0.1:{server.server_port}/"}}
     request = urllib.request.Request(f"{url}/api/v1/destinations/register", json.dumps(receiver).encode(), {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE_SEC) as answer:
         checks.check("a receiver is registered through lb", answer.status == 201)
     rows = page.get_by_test_id("receiver")
     checks.check("it is shown", wait_for(lambda: rows.count() == 1, SHOWN_SEC, page))
@@ -154,10 +155,12 @@ def look_at_workflows(checks: Checks, page: Page, url: str) -> None:
     workflow = json.loads((ROOT / "workflow/examples/heavy-parcel.json").read_text(encoding="utf-8"))
     workflow["input"] = {"weight": 6, "from": {"lat": 41.89, "lon": 12.49}, "to": {"lat": 41.91, "lon": 12.46}}
     request = urllib.request.Request(f"{url}/api/v1/workflows", json.dumps(workflow).encode(), {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE_SEC) as answer:
         checks.check("a workflow starts through lb", answer.status == 201)
     row = page.get_by_test_id("workflow")
     checks.check("it is shown", wait_for(lambda: row.count() == 1, SHOWN_SEC, page))
+    # A run opens at its most urgent step, and stays there. Before it asks, that may be one that is being retried.
+    wait_for(lambda: page.get_by_test_id("waiting").inner_text() == "1", SHOWN_SEC, page)
     row.get_by_role("button").click()
     page.reload()  # the choice is part of the address
     approve = page.get_by_role("button", name="approve")
@@ -187,13 +190,17 @@ def buttons_break(checks: Checks, page: Page, url: str) -> None:
     found = {service: sorted(actions) for service, actions in rows}
     checks.check("whatever can be broken has its buttons", found == {name: sorted(actions) for name, actions in BREAKABLE.items()}, found)
 
-    life = card(page, "kvstore_c").get_attribute("data-generation")
+    def known_life() -> str | None:
+        """The card has 0 while the node's figures are missing."""
+        return card(page, "kvstore_c").and_(page.locator("[data-generation]:not([data-generation='0'])")).get_attribute("data-generation")
+
+    life = known_life()
     checks.check("a node is isolated", becomes(page, "isolate", "kvstore_c", "isolated"), mode(page, "kvstore_c"))
     away = wait_for(lambda: state(page, "kvstore_c") in ("suspected", "down"), SHOWN_SEC, page)
     checks.check("the cluster does not reach it", away, state(page, "kvstore_c"))
     press(page, "start", "kvstore_c")
     back = wait_for(lambda: state(page, "kvstore_c") == "up", SHOWN_SEC, page)
-    same = card(page, "kvstore_c").get_attribute("data-generation")
+    same = known_life()
     checks.check("back in the network it goes on, in the same life", back and life is not None and same == life, (state(page, "kvstore_c"), life, same))
 
     for service, action, wanted in [("bus", "slow", "slow"), ("bus", "pause", "paused"), ("gateway_2", "isolate", "isolated"), ("dispatcher", "pause", "paused")]:
@@ -202,7 +209,7 @@ def buttons_break(checks: Checks, page: Page, url: str) -> None:
         checks.check(f"{service}: {action}, and start", done and mended, mode(page, service))
 
     def frozen() -> bool:
-        with urllib.request.urlopen(f"{url}/drones/drone-1", timeout=10) as answer:
+        with urllib.request.urlopen(f"{url}/drones/drone-1", timeout=PATIENCE_SEC) as answer:
             return "freeze_until" in json.load(answer)
 
     checks.check("a drone is paused", becomes(page, "pause", "drone-1", "paused") and frozen())
@@ -211,7 +218,7 @@ def buttons_break(checks: Checks, page: Page, url: str) -> None:
 
 def trouble_shows(checks: Checks, page: Page) -> None:
     """An outage is told on every view within TOLD_SEC, with a link to its cause, and not for longer than it lasts."""
-    page.get_by_role("link", name="Live").click()
+    page.get_by_role("link", name="Live", exact=True).click()
     banner = page.get_by_test_id("trouble")
 
     def told(words: str) -> bool:
@@ -228,7 +235,7 @@ def trouble_shows(checks: Checks, page: Page) -> None:
     checks.check("two of three nodes are stopped: the page says that orders are refused", told("Orders are refused"), banner.inner_text())
     picture(page, "refused")
     banner.get_by_role("link").first.click()
-    checks.check("and leads to the nodes", page.get_by_test_id("cluster-view").is_visible())
+    checks.check("and leads to the nodes", wait_for(page.get_by_test_id("cluster-view").is_visible, SHOWN_SEC, page))
     act("start", "kvstore_b", "kvstore_c")
     checks.check("that is over when they are back", is_over("Orders are refused"), banner.text_content())
     for fault in ("stop", "pause", "isolate"):
@@ -247,7 +254,7 @@ def trouble_shows(checks: Checks, page: Page) -> None:
     checks.check("gateways that hang count as gone", told("No gateway answers"), banner.text_content())
     act("start", *gateways)
     wait_for(lambda: all(mode(page, gateway) == "running" for gateway in gateways) and "No gateway" not in page.title(), SHOWN_SEC, page)
-    other = page.context.browser.new_page()
+    other = new_page(page.context.browser)
     other.goto(page.url.partition("#")[0])
     for gateway in gateways:
         press(page, "stop", gateway)
@@ -282,7 +289,7 @@ def experiments_pass(checks: Checks, page: Page) -> None:
 def fits(checks: Checks, browser: Browser, url: str) -> None:
     """Narrow and wide, light and dark: nothing overflows, and the console has no errors."""
     for width, scheme in [(360, "light"), (360, "dark"), (1440, "light"), (1440, "dark"), (3840, "light")]:
-        page = browser.new_page(viewport={"width": width, "height": 900}, color_scheme=scheme, bypass_csp=True)
+        page = new_page(browser, viewport={"width": width, "height": 900}, color_scheme=scheme, bypass_csp=True)
         problems: list[str] = []
         page.on("console", lambda m: problems.append(m.text) if m.type in ("error", "warning") else None)
         page.on("pageerror", lambda error: problems.append(str(error)))
@@ -301,10 +308,10 @@ def fits(checks: Checks, browser: Browser, url: str) -> None:
 
 def keyboard_alone(checks: Checks, page: Page) -> None:
     """The view can be reached and used without a mouse."""
-    page.get_by_role("link", name="Live").focus()
+    page.get_by_role("link", name="Live", exact=True).focus()
     page.keyboard.press("Tab")
     page.keyboard.press("Enter")
-    checks.check("Tab and Enter lead to the cluster", page.get_by_test_id("cluster-view").is_visible())
+    checks.check("Tab and Enter lead to the cluster", wait_for(page.get_by_test_id("cluster-view").is_visible, SHOWN_SEC, page))
     reached = []
     for _ in range(12):
         page.keyboard.press("Tab")
@@ -322,10 +329,10 @@ def main() -> int:
     checks = Checks("page")
     with contextlib.ExitStack() as stack:
         playwright = stack.enter_context(sync_playwright())
-        url = (options.url or stack.enter_context(demo(checks))).rstrip("/")
+        url = (options.url or stack.enter_context(demo(checks, LOG, **QUICK))).rstrip("/")
         browser = playwright.chromium.launch(executable_path=chromium(), args=CHROMIUM_ARGUMENTS)
         stack.callback(browser.close)
-        page = browser.new_page(viewport={"width": 1440, "height": 900})
+        page = new_page(browser, viewport={"width": 1440, "height": 900})
         look_at_whole(checks, page, url)
         look_at_journey(checks, page, url)
         speaks_both(checks, page, "the cluster")

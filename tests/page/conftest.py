@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
-from checks import CHROMIUM_ARGUMENTS, chromium
+from checks import CHROMIUM_ARGUMENTS, chromium, new_page
 from playwright.sync_api import Browser, Page, expect, sync_playwright
 from small_system import System, running
 
@@ -24,8 +24,7 @@ def browser() -> Iterator[Browser]:
 def page(browser: Browser) -> Iterator[Page]:
     """A wide page in English. An error of its scripts fails the test."""
     errors: list[str] = []
-    opened = browser.new_page(viewport={"width": 1440, "height": 900}, locale="en-GB")
-    opened.set_default_timeout(SHOWN_MS)
+    opened = new_page(browser, viewport={"width": 1440, "height": 900}, locale="en-GB")
     opened.on("pageerror", lambda error: errors.append(str(error)))
     yield opened
     opened.close()

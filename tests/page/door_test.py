@@ -16,7 +16,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator
 
-from checks import CHROMIUM_ARGUMENTS, Checks, chromium
+from checks import CHROMIUM_ARGUMENTS, PATIENCE_SEC, Checks, chromium, new_page, wait_for
 from playwright.sync_api import Browser, Page, sync_playwright
 from processes import Stack, running_stack
 
@@ -106,7 +106,7 @@ def page_server() -> Iterator[int]:
 def ask(url: str) -> tuple[int, str]:
     """The status and text of an answer, as a script sees them."""
     try:
-        with urllib.request.urlopen(url, timeout=10) as answer:
+        with urllib.request.urlopen(url, timeout=PATIENCE_SEC) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -127,7 +127,7 @@ def try_changes(page: Page, stack: Stack) -> list[str]:
 def look(checks: Checks, browser: Browser, stack: Stack, port: int) -> None:
     """All checks."""
     servers = {"lb": stack.url, "kvfront": stack.kv, "a kvstore": stack.stores[0], "a gateway": next(iter(stack.gateways))}
-    page = browser.new_page()
+    page = new_page(browser)
     page.goto(f"http://{FOREIGN}:{port}/")
     tried = try_changes(page, stack)
     checks.check("a foreign page changes nothing", not changed(stack), (changed(stack), tried))
@@ -151,8 +151,10 @@ def look(checks: Checks, browser: Browser, stack: Stack, port: int) -> None:
         whole = placed.get("status") == 201 and placed["where"] == f"/deliveries/{placed['id']}" and placed["opened"]
         checks.check(f"a page of one's own at {host} places an order and follows it", whole, placed)
     tried = try_changes(page, stack)
-    left = {f"{kv}/kv/{key}" for kv in (stack.kv, stack.stores[0]) for key in KEYS} - set(changed(stack))
-    checks.check("and may do all that the foreign one tried", not left, (left, tried))
+    keys = {f"{kv}/kv/{key}" for kv in (stack.kv, stack.stores[0]) for key in KEYS}
+    # A page cannot wait for its beacon.
+    has_all = wait_for(lambda: keys <= set(changed(stack)), PATIENCE_SEC, page)
+    checks.check("and may do all that the foreign one tried", has_all, (keys - set(changed(stack)), tried))
 
 
 def main() -> int:
@@ -160,7 +162,7 @@ def main() -> int:
     checks = Checks("door")
     with contextlib.ExitStack() as stack:
         playwright = stack.enter_context(sync_playwright())
-        programs = stack.enter_context(running_stack())
+        programs = stack.enter_context(running_stack("door"))
         port = stack.enter_context(page_server())
         arguments = [argument for argument in CHROMIUM_ARGUMENTS if "host-resolver-rules" not in argument]
         browser = playwright.chromium.launch(executable_path=chromium(), args=[*arguments, RESOLVER])

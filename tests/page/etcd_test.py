@@ -10,11 +10,10 @@ import subprocess
 import sys
 import tempfile
 
-from checks import CHROMIUM_ARGUMENTS, LOGS, ROOT, Checks, chromium, running_system, text_of, wait_for
-from one_process import PROGRAM, find_kv_port, reserve_port
+from checks import CHROMIUM_ARGUMENTS, LOGS, PATIENCE_SEC, ROOT, Checks, chromium, new_page, running_system, text_of, wait_for
+from one_process import PROGRAM, find_kv_port, reserve_port, reserve_port_base
 from playwright.sync_api import sync_playwright
 
-PATIENCE_SEC = 30
 LOG = LOGS / "etcd-system.log"
 
 
@@ -32,7 +31,7 @@ def main() -> int:
     with contextlib.ExitStack() as stack:
         address = start_etcd(stack)
         lb = stack.enter_context(running_system(checks, LOG, "/zones", "bursty", {"BACKENDS": f"etcd://{address}"}))
-        page = stack.enter_context(sync_playwright()).chromium.launch(executable_path=chromium(), args=CHROMIUM_ARGUMENTS).new_page()
+        page = new_page(stack.enter_context(sync_playwright()).chromium.launch(executable_path=chromium(), args=CHROMIUM_ARGUMENTS))
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.goto(f"{lb}/dashboard#cluster")
         environment = os.environ | {"ETCDCTL_ENDPOINTS": address, "KVFRONT_PORT": find_kv_port(LOG)}
@@ -48,7 +47,7 @@ def main() -> int:
         shell("while yes | head -c 1000000 | etcdctl put ballast; do :; done")
         checks.check("a full quota shows, also as a banner", shows("#cluster-alarms", "NOSPACE") and shows("body", "raised the alarm NOSPACE"))
         page.screenshot(path=LOGS / "etcd.png")
-        said = shell(f"'{PROGRAM}' doctor")
+        said = shell(f"PATH='{PROGRAM.parent}' dronedispatch doctor --port-base {reserve_port_base(stack)}")  # without Docker
         checks.check("doctor names engine and alarm, and misses no kvstore", "etcd, 1 of 1" in said and "alarm NOSPACE" in said and "kvstore_a " not in said, said)
         shell(re.search(r"```sh\n(etcdctl .*?)```", (ROOT / "docs/etcd.md").read_text(), re.S)[1])
         checks.check("the manual's commands mend it", shows("#cluster-alarms", "none") and shell(f"'{PROGRAM}' kv put k 1 && echo written").endswith("written\n"))

@@ -9,13 +9,13 @@ import time
 
 from playwright.sync_api import Browser, Page
 
-from checks import LOGS, Checks, running_system, text_of, wait_for
+from checks import LOGS, PATIENCE_SEC, Checks, new_page, running_system, text_of, wait_for
 from one_process import call
 from people import serious_faults
 from played import painted, view_of
 from words import speaks_both
 
-SHOWN_SEC = 15
+SHOWN_SEC = PATIENCE_SEC
 DELIVERED_SEC = 90
 # A no-fly zone lies between the two ends of WAY.
 SETTINGS = {"CHAOS": "1", "TIME_SCALE": "100", "NO_FLY_ZONES": "41.88,12.48 41.88,12.49 41.90,12.49 41.90,12.48"}
@@ -47,7 +47,7 @@ def look_at_everyday_work(checks: Checks, browser: Browser) -> None:
         context = browser.new_context(viewport={"width": 1440, "height": 900}, locale="en-GB", permissions=["clipboard-read", "clipboard-write"])
         problems: list[str] = []
         context.on("weberror", lambda error: problems.append(str(error.error)))
-        page = context.new_page()
+        page = new_page(context)
         page.goto(f"{url}/dashboard")
         places_and_cancels(checks, page, url)
         ids = [call(f"{url}/deliveries", WAY | {"weight": kg, "reference": text})["id"] for kg, text in zip((10, 0.5, 2), REFERENCES)]
@@ -72,6 +72,7 @@ def newest_frame(url: str) -> dict:
 
 def places_and_cancels(checks: Checks, page: Page, url: str) -> None:
     """An order is placed by two clicks, found again by its address, and cancelled."""
+    page.locator("#map-box[data-state=full]").wait_for()  # without the city, a click is no place
     press(page, "Place the first order")
     chart = page.get_by_test_id("map")
     chart.click(position={"x": 3, "y": 3})
@@ -155,7 +156,7 @@ def tracks(checks: Checks, page: Page, url: str, order: str) -> None:
     checks.check("tracking: it gets an expected time", *shows(page, "#expected", f"Expected at {CLOCK}"))
     page.screenshot(path=str(LOGS / "page-track.png"))
     checks.check("tracking: it arrives", *shows(page, "#expected", f"Arrived at {CLOCK}", DELIVERED_SEC))
-    checks.check("tracking: the map shows its way", painted(page, "map-orders")["count"] > 500, painted(page, "map-orders"))
+    checks.check("tracking: the map shows its way", wait_for(lambda: painted(page, "map-orders")["count"] > 500, SHOWN_SEC, page), painted(page, "map-orders"))
     checks.check("tracking: axe finds nothing serious", not (serious := serious_faults(page)), serious)
     speaks_both(checks, page, "tracking")
     page.set_viewport_size({"width": 1440, "height": 900})

@@ -9,15 +9,14 @@ import time
 
 from playwright.sync_api import Browser, Page
 
-from checks import Checks, text_of, wait_for
+from checks import JUDGES_SPEED, PATIENCE_SEC, Checks, new_page, promised, text_of, wait_for
 from played import is_live
 from processes import Stack, running_stack
 
-BACK_SEC = 3  # the page's guarantee
-AGREES_SEC = 1  # the page's guarantee as well
+BACK_SEC = promised(3)  # the page's guarantee
+AGREES_SEC = promised(1)  # the page's guarantee as well
 CHANGES = 8  # in a row
-ROUNDS = 12
-START_SEC = 20  # until the page shows drones
+START_SEC = PATIENCE_SEC  # until the page shows drones
 # A single grey pixel.
 PIXEL = base64.b64decode("iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAACklEQVR4nGNoAAAAggCBd81ytgAAAABJRU5ErkJggg==")
 
@@ -57,9 +56,9 @@ def look_at_real_gateways(checks: Checks, browser: Browser) -> None:
     tiles = Tiles()
     port = tiles.server_address[1]
     settings = {"TILE_URL": f"http://127.0.0.1:{port}/{{z}}/{{x}}/{{y}}.png", "TILE_ATTRIBUTION": "© nobody"}
-    with running_stack(settings) as stack:
+    with running_stack("killed", settings) as stack:
         context = browser.new_context(viewport={"width": 1280, "height": 800}, locale="en-GB")
-        page = context.new_page()
+        page = new_page(context)
         problems: list[str] = []
         page.on("pageerror", lambda error: problems.append(str(error)))
         page.goto(f"{stack.url}/dashboard", wait_until="load")
@@ -71,7 +70,7 @@ def look_at_real_gateways(checks: Checks, browser: Browser) -> None:
 
 
 def agrees_with_kv(checks: Checks, page: Page, stack: Stack) -> None:
-    """The page shows a change in the KV within a second: a drone, an order, the counters, the cluster view."""
+    """The page shows a change in the KV: a drone, an order, the counters, the cluster view."""
     live = wait_for(lambda: is_live(page) and page.get_by_test_id("drone-row").count() > 0, START_SEC, page)
     checks.check("two real gateways: the page is live", live, text_of(page, ".link"))
     record = {"id": order_id(0), "status": "pending", "drone_id": None, "origin": {"lat": 41.89, "lon": 12.49}, "destination": {"lat": 41.91, "lon": 12.46},
@@ -105,7 +104,7 @@ def agrees_with_kv(checks: Checks, page: Page, stack: Stack) -> None:
         return f"[...document.querySelectorAll('[data-testid=journey-row]')].filter(row => row.textContent.includes('{made}')).length >= 2"
 
     shown_in_time(checks, page, "a key's version on its nodes", version)
-    page.get_by_role("link", name="Live").click()
+    page.get_by_role("link", name="Live", exact=True).click()
 
 
 def order_id(number: int) -> str:
@@ -115,26 +114,21 @@ def order_id(number: int) -> str:
 
 
 def shown_in_time(checks: Checks, page: Page, what: str, change) -> None:
-    """Changes are shown within AGREES_SEC, CHANGES in a row. A machine that is busy elsewhere may spoil a round, not every one: a page that looks too
-    rarely would spoil them all."""
-    turn, slowest = 0, [0.0]
-    for _ in range(ROUNDS):
-        slowest.append(0.0)
-        for _ in range(CHANGES):
-            turn += 1
+    """Each of CHANGES changes in a row is shown within AGREES_SEC."""
+    slowest = 0.0
+    for turn in range(1, CHANGES + 1):
+        if JUDGES_SPEED:
             page.wait_for_timeout(random.random() * 500)  # at any moment between two looks
-            shown = change(turn)
-            begun = time.monotonic()
-            while not page.evaluate(shown):
-                if time.monotonic() > begun + START_SEC:
-                    checks.check(f"{what} agrees with the KV", False, f"it is not shown within {START_SEC} s: {shown}")
-                    return
-                page.wait_for_timeout(20)
-            slowest[-1] = max(slowest[-1], time.monotonic() - begun)
-        if slowest[-1] <= AGREES_SEC:
-            break
-    print(f"# {what}: shown {slowest[-1]:.2f} s after the KV had it, at most, {CHANGES} times in a row", flush=True)
-    checks.check(f"{what} agrees with the KV within {AGREES_SEC} s", slowest[-1] <= AGREES_SEC, slowest[1:])
+        shown = change(turn)
+        begun = time.monotonic()
+        while not page.evaluate(shown):
+            if time.monotonic() > begun + START_SEC:
+                checks.check(f"{what} agrees with the KV", False, f"it is not shown within {START_SEC} s: {shown}")
+                return
+            page.wait_for_timeout(20 if JUDGES_SPEED else 100)
+        slowest = max(slowest, time.monotonic() - begun)
+    print(f"# {what}: shown {slowest:.2f} s after the KV had it, at most, {CHANGES} times in a row", flush=True)
+    checks.check(f"{what} agrees with the KV within {AGREES_SEC} s", slowest <= AGREES_SEC, slowest)
 
 
 def comes_back(checks: Checks, page: Page, stack: Stack) -> None:
@@ -173,9 +167,9 @@ def shows_tiles(checks: Checks, page: Page, tiles: Tiles, stack: Stack) -> None:
         try { layer.getContext("2d").getImageData(0, 0, 1, 1); return false; } catch { return true; }
     }"""
     checks.check("and drawn below the sketch", wait_for(lambda: page.evaluate(grey), START_SEC, page))
-    blocked = page.evaluate("""() => new Promise((resolve) => {
+    blocked = page.evaluate("""([url, ms]) => new Promise((resolve) => {
         document.addEventListener("securitypolicyviolation", (event) => resolve(event.effectiveDirective), { once: true });
-        new Image().src = "http://127.0.0.2:9/0/0/0.png";
-        setTimeout(() => resolve("nothing was blocked"), 3000);
-    })""")
+        new Image().src = url;
+        setTimeout(() => resolve("nothing was blocked"), ms);
+    })""", [f"{stack.kv}/0/0/0.png", PATIENCE_SEC * 1000])
     checks.check("a picture from any other server is blocked", blocked == "img-src", blocked)

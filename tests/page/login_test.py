@@ -13,12 +13,11 @@ import subprocess
 import sys
 import tempfile
 
-from checks import CHROMIUM_ARGUMENTS, LOGS, ROOT, Checks, chromium, running_system, text_of, wait_for
+from checks import CHROMIUM_ARGUMENTS, LOGS, PATIENCE_SEC, ROOT, Checks, chromium, new_page, running_system, text_of, wait_for
 from one_process import PROGRAM, reserve_port
 from playwright.sync_api import Browser, Error, Page, sync_playwright
 
 NAME = "fleet.example"
-PATIENCE_SEC = 30
 LOG = LOGS / "login-system.log"
 
 
@@ -27,14 +26,14 @@ def is_live(page: Page) -> bool:
     return wait_for(lambda: page.locator(".link[data-state=live]").is_visible() and "drone-1" in page.inner_text("main >> nth=0"), PATIENCE_SEC, page)
 
 
-def places_order(page: Page) -> bool:
-    """Whether the form's button works."""
+def places_order(page: Page) -> int:
+    """The status of what the form's button sends."""
     page.click("#new-order")
     page.fill("[name=origin]", "41.89, 12.49")
     page.fill("[name=destination]", "41.91, 12.46")
     with page.expect_response(lambda answer: answer.request.method == "POST") as sent:
         page.click("[name=send]")
-    return sent.value.status == 201
+    return sent.value.status
 
 
 def proxy(stack: contextlib.ExitStack, program: str, lb: str) -> str:
@@ -60,12 +59,12 @@ def look_through_proxies(checks: Checks, browser: Browser) -> None:
     """An open system needs no setting for a proxy with a public name."""
     with running_system(checks, LOG, "/zones", "none", {"CHAOS": "1"}) as lb, contextlib.ExitStack() as stack:
         for program, url in {program: proxy(stack, program, lb) for program in ("nginx", "caddy")}.items():
-            with browser.new_page() as page:
+            with new_page(browser) as page:
                 def opens() -> bool:
                     with contextlib.suppress(Error):
                         return page.goto(f"{url}/dashboard").ok
                 checks.check(f"{program} serves the page and its events", wait_for(opens, PATIENCE_SEC, page) and is_live(page))
-                checks.check(f"its buttons work through {program}", places_order(page) and breaks_something(page) == 200)
+                checks.check(f"its buttons work through {program}", (got := (places_order(page), breaks_something(page))) == (201, 200), got)
 
 
 def breaks_something(page: Page) -> int:
@@ -76,9 +75,9 @@ def breaks_something(page: Page) -> int:
 def look_at_login(checks: Checks, browser: Browser) -> None:
     """The link, the form, and the ends of a session."""
     closed = {"SECURE": "1", "SECRET": os.urandom(32).hex(), "CHAOS": "1"}
-    with running_system(checks, LOG, "/health", "none", closed) as lb, browser.new_page() as page:
+    with running_system(checks, LOG, "/health", "none", closed) as lb, new_page(browser) as page:
         def key(line: str) -> str:
-            return subprocess.run([PROGRAM, "key", *line.split(), "--url", lb], env=closed, capture_output=True, text=True, check=True).stdout
+            return subprocess.run([PROGRAM, "key", *line.split(), "--url", lb], env=closed, capture_output=True, text=True, timeout=PATIENCE_SEC, check=True).stdout
 
         def says(words: str, typed: str = "") -> bool:
             if typed:
@@ -95,7 +94,7 @@ def look_at_login(checks: Checks, browser: Browser) -> None:
         link = re.search(r"\S+#login=\S+", LOG.read_text())[0]
         page.goto(link)
         checks.check("the printed link logs in, and leaves the address", is_live(page) and "dd_" not in page.url, page.url)
-        checks.check("the buttons work with the cookie", places_order(page) and breaks_something(page) == 200)
+        checks.check("the buttons work with the cookie", (got := (places_order(page), breaks_something(page))) == (201, 200), got)
         order = page.evaluate("async () => (await (await fetch('/deliveries')).json()).items[0].id")
         page.screenshot(path=LOGS / "logged-in.png")
         page.get_by_role("button", name="Log out").click()

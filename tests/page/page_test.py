@@ -1,6 +1,6 @@
 """The dashboard as a user sees it: starts the whole system in one process, opens the page in Chromium and looks.
 
-    tests/page/run                the checks
+    tests/page/run page           the checks
     tests/page/run --save         also writes docs/dashboard.png, the README's picture
     tests/page/run --frames       only frame times with 1,000 and 5,000 drones; for an idle machine, needs no programs
     tests/page/run --url URL      looks at a system that runs already
@@ -10,12 +10,13 @@ Prints one `ok - …` or `not ok - …` line per check and `N passed, N failed` 
 
 import argparse
 import contextlib
+import pathlib
 import sys
 import urllib.parse
 
 from playwright.sync_api import Browser, Page, sync_playwright
 
-from checks import CHROMIUM_ARGUMENTS, LOGS, ROOT, Checks, canvas_changes, chromium, running_system, wait_for
+from checks import CHROMIUM_ARGUMENTS, LOGS, PATIENCE_SEC, ROOT, Checks, canvas_changes, chromium, new_page, running_system, wait_for
 from everyday import look_at_everyday_work
 from killed import look_at_real_gateways
 from people import look_at_frames, look_at_many, look_at_print, look_at_sizes, look_at_states
@@ -24,15 +25,16 @@ from played import look_at_charging, look_at_map, look_at_no_fly, look_at_promis
 PICTURE = ROOT / "docs" / "dashboard.png"
 LOG = LOGS / "page-system.log"
 
-DRONES_SEC = 15  # until drones are on the page
+DRONES_SEC = PATIENCE_SEC  # until drones are on the page
 DELIVERED_SEC = 90  # until the first order is delivered
 PICTURE_RPS = 0.4  # orders per second for the picture, a rate that the fleet can handle
 PICTURE_AFTER_SEC = 45  # how long the system runs before the README's picture is taken
+QUICK = {"TIME_SCALE": "100"}  # flights of a few seconds
 
 
-def demo(checks: Checks, low_rps: float = 1) -> "contextlib.AbstractContextManager[str]":
+def demo(checks: Checks, log: pathlib.Path, **settings: str) -> "contextlib.AbstractContextManager[str]":
     """The system with orders from the first second on, because the demo's pauses would only delay the test."""
-    return running_system(checks, LOG, "/dashboard", "bursty", {"LOW_RPS": str(low_rps), "SILENT_SEC": "1"})
+    return running_system(checks, log, "/dashboard", "bursty", {"LOW_RPS": "1", "SILENT_SEC": "1"} | settings)
 
 
 def number_in(page: Page, test_id: str) -> int:
@@ -62,7 +64,7 @@ def look(checks: Checks, page: Page, url: str, picture_after_sec: float | None) 
     orders = page.get_by_test_id("order-row")
     checks.check("drones appear in the fleet table", wait_for(lambda: drones.count() > 0, DRONES_SEC, page), "no row")
     checks.check("orders appear in the order table", wait_for(lambda: orders.count() > 0, DRONES_SEC, page), "no row")
-    checks.check("the map is drawn and moves", canvas_changes(page), "no pixel changed within 3 s")
+    checks.check("the map is drawn and moves", canvas_changes(page), "no pixel changed")
     checks.check(
         "orders get delivered",
         wait_for(lambda: number_in(page, "count-delivered") > 0, DELIVERED_SEC, page),
@@ -119,8 +121,8 @@ def main() -> int:
 
 def look_at_all(checks: Checks, browser: Browser, url: str | None, saves: bool) -> None:
     """All checks that also pass on a busy machine."""
-    with contextlib.nullcontext(url) if url else demo(checks, PICTURE_RPS if saves else 1) as running:
-        page = browser.new_page(viewport={"width": 1440, "height": 900})
+    with contextlib.nullcontext(url) if url else demo(checks, LOG, **({"LOW_RPS": str(PICTURE_RPS)} if saves else QUICK)) as running:
+        page = new_page(browser, all_frames=True, viewport={"width": 1440, "height": 900})
         look(checks, page, running.rstrip("/"), PICTURE_AFTER_SEC if saves else None)
         page.close()
     for looked in (look_at_stream, look_at_map, look_at_charging, look_at_no_fly, look_at_promises):

@@ -19,7 +19,7 @@ FRAME_MAX_MS = 8.0  # main thread per frame at p95
 WHOLE_FRAME_MAX_MS = 20.0  # with everything else that the page does
 TRACE_SEC = 6
 COVERED_MIN = 0.005  # share of the layer that some hundreds of drones cover
-EMULATED_SEC = 20  # until an emulated GPU has drawn a frame
+EMULATED_SEC = LIVE_SEC  # until an emulated GPU has drawn a frame
 SIZES = {"phone": (360, 640), "zoom-200": (683, 330), "laptop": (1440, 900), "4k": (3840, 2160)}
 
 
@@ -99,15 +99,10 @@ def look_at_states(checks: Checks, browser: Browser) -> None:
 
 
 def look_at_many(checks: Checks, browser: Browser) -> None:
-    """A thousand drones: the processor time of a frame, which is independent of other load. The same with WebGL."""
+    """Thousands of drones are drawn, also with WebGL."""
     context = browser.new_context(viewport={"width": 1440, "height": 900}, locale="en-GB")
     page = opened(context, Gateway(0, World(drones=1000, waiting=100)))
-    trace = traced(page)
-    scripts, whole = p95(ms_of(trace, "FireAnimationFrame")), statistics.median(rendering_ms(trace) or [float("inf")])
-    print(f"# 1,000 drones: script of a frame p95 {scripts:.1f} ms; script, layout and paint p50 {whole:.1f} ms", flush=True)
-    checks.check(f"1,000 drones: the map's script takes under {FRAME_MAX_MS} ms a frame at p95", scripts < FRAME_MAX_MS, f"{scripts:.1f} ms")
-    checks.check(f"1,000 drones: script and paint take under {FRAME_MAX_MS} ms in half of all frames", whole < FRAME_MAX_MS, f"{whole:.1f} ms")
-    checks.check("without a GPU it sets pixels itself", renderer(page) == "pixels", renderer(page))
+    checks.check("without a GPU it sets pixels itself", wait_for(lambda: renderer(page) == "pixels", LIVE_SEC, page), renderer(page))
     checks.check("the drones are there", wait_for(lambda: covered(page) > COVERED_MIN, LIVE_SEC, page), covered(page))
     context.close()
 
@@ -167,6 +162,9 @@ def look_at_frames(checks: Checks, browser: Browser) -> None:
                             ("the same and all else between two frames", whole)]:
             print(f"# {drones:,} drones: {what}: p50 {statistics.median(times or [0]):.1f} ms, p95 {p95(times):.1f} ms ({len(times)} frames in {TRACE_SEC} s)", flush=True)
         if drones == 1000:
+            scripts, half = p95(ms_of(trace, "FireAnimationFrame")), statistics.median(rendering or [float("inf")])
+            checks.check(f"1,000 drones: the map's script takes under {FRAME_MAX_MS} ms a frame at p95", scripts < FRAME_MAX_MS, scripts)
+            checks.check(f"1,000 drones: script and paint take under {FRAME_MAX_MS} ms in half of all frames", half < FRAME_MAX_MS, half)
             checks.check(f"1,000 drones: script and paint under {FRAME_MAX_MS} ms a frame at p95", p95(rendering) < FRAME_MAX_MS, p95(rendering))
         checks.check(f"{drones:,} drones: everything under {WHOLE_FRAME_MAX_MS} ms a frame at p95", p95(whole) < WHOLE_FRAME_MAX_MS, p95(whole))
         context.close()

@@ -2,13 +2,13 @@
 
 from playwright.sync_api import Browser, BrowserContext, Page
 
-from checks import LOGS, Checks, canvas_changes, text_of, wait_for
+from checks import LOGS, PATIENCE_SEC, Checks, canvas_changes, new_page, promised, text_of, wait_for
 from replay import Gateway, World
 from words import speaks_both
 
-LIVE_SEC = 5  # until the page shows the stream
-BACK_SEC = 3  # the page's guarantee: it is live again within this time
-TAKE_OVER_SEC = 6  # until another tab leads, or the pill reports that nobody answers
+LIVE_SEC = PATIENCE_SEC  # until the page shows the stream
+BACK_SEC = promised(3)  # the page's guarantee: it is live again within this time
+TAKE_OVER_SEC = promised(6)  # until another tab leads, or the pill reports that nobody answers
 
 
 def is_live(page: Page) -> bool:
@@ -18,7 +18,7 @@ def is_live(page: Page) -> bool:
 
 def opened(context: BrowserContext, gateway: Gateway, query: str = "") -> Page:
     """A new tab that shows the stream."""
-    page = context.new_page()
+    page = new_page(context)
     context.on("close", lambda _: setattr(gateway, "is_still", True))  # later checks need the processor
     page.goto(f"{gateway.url}/dashboard{query}", wait_until="load")
     wait_for(lambda: is_live(page) and page.locator("#map-box").get_attribute("data-state") != "loading", LIVE_SEC, page)
@@ -55,7 +55,7 @@ def look_at_stream(checks: Checks, browser: Browser) -> None:
     checks.check("also in a banner and in the tab's title", "No gateway answers" in banner.inner_text() and "No gateway answers" in second.title(),
                  (banner.inner_text(), second.title()))
     gateway.answers = True
-    checks.check("and is live again by itself", wait_for(lambda: is_live(second), 10, second), text_of(second, ".link"))
+    checks.check("and is live again by itself", wait_for(lambda: is_live(second), promised(10), second), text_of(second, ".link"))
     checks.check("without the banner", wait_for(banner.is_hidden, LIVE_SEC, second) and second.title() == "DroneDispatch", second.title())
     context.close()
 
@@ -67,25 +67,25 @@ def look_at_map(checks: Checks, browser: Browser) -> None:
     page = opened(context, gateway)
     before = view_of(page)
     page.locator("#zoom-in").click()
-    checks.check("the map zooms", wait_for(lambda: view_of(page) != before, 3, page))
+    checks.check("the map zooms", wait_for(lambda: view_of(page) != before, LIVE_SEC, page))
     page.locator("#zoom-fit").click()
-    checks.check("and shows everything again", wait_for(lambda: view_of(page) == before, 3, page))
+    checks.check("and shows everything again", wait_for(lambda: view_of(page) == before, LIVE_SEC, page))
 
     page.get_by_test_id("map").focus()
     page.keyboard.press("n")
     detail = page.get_by_test_id("detail")
-    checks.check("N chooses a drone", wait_for(detail.is_visible, 3, page) and "drone-1" in detail.inner_text(), "no details")
+    checks.check("N chooses a drone", wait_for(detail.is_visible, LIVE_SEC, page) and "drone-1" in detail.inner_text(), "no details")
     page.keyboard.press("ArrowLeft")
     page.keyboard.press("+")
-    checks.check("arrows and plus move the map", wait_for(lambda: view_of(page) != before, 3, page))
+    checks.check("arrows and plus move the map", wait_for(lambda: view_of(page) != before, LIVE_SEC, page))
     page.get_by_role("button", name="Follow").press("Enter")
     followed = view_of(page)
-    checks.check("a drone that is followed takes the map along", wait_for(lambda: view_of(page) != followed, 5, page))
+    checks.check("a drone that is followed takes the map along", wait_for(lambda: view_of(page) != followed, LIVE_SEC, page))
     page.keyboard.press("Escape")
-    checks.check("Escape puts it away", wait_for(detail.is_hidden, 3, page))
+    checks.check("Escape puts it away", wait_for(detail.is_hidden, LIVE_SEC, page))
     page.get_by_test_id("order-row").get_by_role("button").first.press("Enter")
     steps = page.locator("#detail .steps li")
-    checks.check("an order shows its whole history", wait_for(lambda: steps.count() >= 1, 3, page), steps.count())
+    checks.check("an order shows its whole history", wait_for(lambda: steps.count() >= 1, LIVE_SEC, page), steps.count())
 
     page.get_by_role("button", name="Legend").click()
     legend = page.locator("#legend").inner_text()
@@ -96,15 +96,15 @@ def look_at_map(checks: Checks, browser: Browser) -> None:
 
     rows = page.get_by_test_id("drone-row")
     page.locator("[data-filter=busy]").click()
-    checks.check("a filter takes away those in this state", wait_for(lambda: 0 < rows.count() < 18, 3, page), rows.count())
+    checks.check("a filter takes away those in this state", wait_for(lambda: 0 < rows.count() < 18, LIVE_SEC, page), rows.count())
     page.locator("[data-filter=busy]").click()
     page.locator("#orders-search").fill("nothing like this")
-    checks.check("a search without result says so", wait_for(page.locator("#orders-none").is_visible, 3, page) and rows.count() == 18)
+    checks.check("a search without result says so", wait_for(page.locator("#orders-none").is_visible, LIVE_SEC, page) and rows.count() == 18)
     page.locator("#orders-search").fill("")
     page.get_by_role("button", name="Italiano").click()
     checks.check("it speaks Italian", "In attesa" in text_of(page, ".counters") and page.locator("html").get_attribute("lang") == "it")
     page.reload()
-    checks.check("and remembers it", wait_for(lambda: "In attesa" in text_of(page, ".counters"), 3, page))
+    checks.check("and remembers it", wait_for(lambda: "In attesa" in text_of(page, ".counters"), LIVE_SEC, page))
     context.close()
     look_at_fingers(checks, browser)
 
@@ -128,13 +128,13 @@ def look_at_fingers(checks: Checks, browser: Browser) -> None:
         touch("touchMove", (x - gap, y), (x + gap, y))
     touch("touchEnd")
     zoom = lambda: float(view_of(page).split()[0])  # noqa: E731
-    checks.check("two fingers zoom the map", wait_for(lambda: zoom() > 2, 3, page), f"{before} → {view_of(page)}")
+    checks.check("two fingers zoom the map", wait_for(lambda: zoom() > 2, LIVE_SEC, page), f"{before} → {view_of(page)}")
     zoomed = view_of(page)
     touch("touchStart", (x, y))
     for by in range(10, 80, 10):
         touch("touchMove", (x + by, y + by))
     touch("touchEnd")
-    checks.check("one finger moves it then", wait_for(lambda: view_of(page) != zoomed, 3, page), view_of(page))
+    checks.check("one finger moves it then", wait_for(lambda: view_of(page) != zoomed, LIVE_SEC, page), view_of(page))
     context.close()
 
 
@@ -144,7 +144,7 @@ def look_at_charging(checks: Checks, browser: Browser) -> None:
     context = browser.new_context(viewport={"width": 1280, "height": 800}, locale="en-GB")
     page = opened(context, gateway)
     before = page.get_by_test_id("map").bounding_box()
-    figures = wait_for(lambda: page.get_by_test_id("slo-gap").get_attribute("data-gap"), 3, page)
+    figures = wait_for(lambda: page.get_by_test_id("slo-gap").get_attribute("data-gap"), LIVE_SEC, page)
     after = page.get_by_test_id("map").bounding_box()
     checks.check("the first figures move nothing", figures and before == after, f"{before} → {after}")
     page.get_by_test_id("map").focus()
@@ -152,17 +152,17 @@ def look_at_charging(checks: Checks, browser: Browser) -> None:
     # Drones 9, 29 and 49 stand at the second zone's charge point, which has two slots; 10, 30 and 50 fly to the third's or the first's.
     for _ in range(2):
         page.keyboard.press("c")
-    waits = wait_for(lambda: "Waiting for a slot: 1" in detail.inner_text(), 3, page)
+    waits = wait_for(lambda: "Waiting for a slot: 1" in detail.inner_text(), LIVE_SEC, page)
     checks.check("C leads to a charge point, with its queue", waits and "Charge point, zone 1" in detail.inner_text(), detail.inner_text())
     checks.check("and who charges", "Charging: 2" in detail.inner_text() and "drone-9 ·" in detail.inner_text(), detail.inner_text())
     detail.get_by_role("button", name="drone-49").click()
-    checks.check("from there to a drone", wait_for(lambda: detail.locator("h3").inner_text() == "drone-49", 3, page), detail.inner_text())
+    checks.check("from there to a drone", wait_for(lambda: detail.locator("h3").inner_text() == "drone-49", LIVE_SEC, page), detail.inner_text())
     page.keyboard.press("Escape")
     # The first zone's label is a quarter of the way into the service area, which fills the height of the map except for its padding.
     half = (after["height"] - 32) / 4
     wide = half * (0.23 * 0.7437) / 0.18  # in Rome, a degree of longitude is shorter by this factor
     page.get_by_test_id("map").click(position={"x": after["width"] / 2 - wide, "y": after["height"] / 2 - half})
-    checks.check("a click on its sign leads there, too", wait_for(lambda: "Charge point, zone 0" in text_of(page, "#detail"), 3, page), text_of(page, "#detail"))
+    checks.check("a click on its sign leads there, too", wait_for(lambda: "Charge point, zone 0" in text_of(page, "#detail"), LIVE_SEC, page), text_of(page, "#detail"))
     context.close()
 
 
@@ -181,17 +181,17 @@ def look_at_no_fly(checks: Checks, browser: Browser) -> None:
     context = browser.new_context(viewport={"width": 1280, "height": 800}, locale="en-GB", color_scheme="light")
     page = opened(context, Gateway(0, World(drones=3, waiting=1)))
     key = page.get_by_test_id("no-fly-key")
-    checks.check("without no-fly zones nothing is hatched", wait_for(lambda: view_of(page) != "", 3, page) and page.evaluate(HATCHED) == 0, page.evaluate(HATCHED))
+    checks.check("without no-fly zones nothing is hatched", wait_for(lambda: view_of(page) != "", LIVE_SEC, page) and page.evaluate(HATCHED) == 0, page.evaluate(HATCHED))
     checks.check("and nothing explained", key.is_hidden())
     world = World(drones=3, waiting=1)
     corners = [(41.82, 12.47), (41.82, 12.50), (41.96, 12.50), (41.96, 12.47)]
     world.zones["no_fly"] = [{"vertices": [{"lat": lat, "lon": lon} for lat, lon in corners]}]
     page = opened(context, Gateway(0, world))
     key = page.get_by_test_id("no-fly-key")
-    checks.check("a no-fly zone is hatched", wait_for(lambda: page.evaluate(HATCHED) > 500, 3, page), page.evaluate(HATCHED))
-    checks.check("and explained", wait_for(lambda: key.is_visible() and key.inner_text() == "no flying here", 3, page), key.inner_text())
+    checks.check("a no-fly zone is hatched", wait_for(lambda: page.evaluate(HATCHED) > 500, LIVE_SEC, page), page.evaluate(HATCHED))
+    checks.check("and explained", wait_for(lambda: key.is_visible() and key.inner_text() == "no flying here", LIVE_SEC, page), key.inner_text())
     page.get_by_role("button", name="Italiano").click()
-    checks.check("in Italian, too", wait_for(lambda: key.inner_text() == "divieto di volo", 3, page), key.inner_text())
+    checks.check("in Italian, too", wait_for(lambda: key.inner_text() == "divieto di volo", LIVE_SEC, page), key.inner_text())
     context.close()
 
 
@@ -210,7 +210,8 @@ def painted(page: Page, layer: str, colour: str = "accent") -> dict:
 
 
 def view_of(page: Page) -> str:
-    """The zoom and the centre of the map as last drawn."""
+    """The zoom and the centre of the map in the next frame. The last one may be older than the city."""
+    page.evaluate("new Promise(requestAnimationFrame)")
     return page.get_by_test_id("map").get_attribute("data-view") or ""
 
 
@@ -236,16 +237,16 @@ def look_at_promises(checks: Checks, browser: Browser) -> None:
     lines = "[...document.querySelectorAll('.plot path.line')].map(line => line.getAttribute('d').split('L').length)"
     checks.check("the plots reach back to before the page was opened", min(page.evaluate(lines)) > 30, page.evaluate(lines))
 
-    page.wait_for_timeout(3000)  # to have something to play back
+    wait_for(lambda: len(gateway.recording) > 4, LIVE_SEC, page)  # to have something to play back
     page.locator("#playback-slider").focus()
     page.keyboard.press("ArrowLeft")
     page.keyboard.press("ArrowLeft")
     badge = page.get_by_test_id("playback-badge")
-    checks.check("the slider goes back in time", wait_for(badge.is_visible, 3, page), "no badge")
+    checks.check("the slider goes back in time", wait_for(badge.is_visible, LIVE_SEC, page), "no badge")
     page.get_by_role("button", name="Play", exact=True).click()
     checks.check("the past moves", canvas_changes(page))
     page.get_by_test_id("playback-live").click()
-    checks.check("and back to the present", wait_for(badge.is_hidden, 3, page))
+    checks.check("and back to the present", wait_for(badge.is_hidden, LIVE_SEC, page))
 
     late = World(drones=18, waiting=5)
     for order in late.orders.values():

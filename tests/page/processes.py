@@ -17,23 +17,24 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator
 
-from checks import LOGS, ROOT
+from checks import LOGS, PATIENCE_SEC, ROOT
+from one_process import reserve_port
 
 BINARIES = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug"
-START_SEC = 30  # until a program listens, and until the whole system answers
+START_SEC = PATIENCE_SEC  # until a program listens, and until the whole system answers
 STEP_SEC = 0.2
 DRONES = 6
-# Nothing listens there. Gateways work without a broker, and report it.
-NO_BROKER = "amqp://nobody:nothing@127.0.0.1:1/%2f"
-SETTINGS = {"LISTEN": "127.0.0.1:0", "RABBIT_URL": NO_BROKER}
 
 
 class Stack:
     """The running programs. `url`: lb's address."""
 
-    def __init__(self, stack: contextlib.ExitStack, settings: dict[str, str]) -> None:
+    def __init__(self, stack: contextlib.ExitStack, name: str, settings: dict[str, str]) -> None:
         self.stack = stack
-        self.settings = settings
+        self.name = name
+        # Nothing listens there. Gateways work without a broker, and report it.
+        no_broker = f"amqp://nobody:nothing@127.0.0.1:{reserve_port(stack)}/%2f"
+        self.settings = {"LISTEN": "127.0.0.1:0", "RABBIT_URL": no_broker} | settings
         self.data = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="dronedispatch-page-")))
         self.stores = [self._start("kvstore", f"kvstore_{letter}", {"DB_FILE": str(self.data / f"{letter}.db")})[1] for letter in "abc"]
         self.kv = self._start("kvfront", "kvfront", {"BACKENDS": ",".join(self.stores)})[1]
@@ -46,10 +47,10 @@ class Stack:
 
     def _start(self, program: str, name: str, settings: dict[str, str]) -> tuple[subprocess.Popen, str]:
         """Starts a program. Returns it and its address once it listens."""
-        log = LOGS / f"page-{name}.log"
+        log = LOGS / f"page-{self.name}-{name}.log"
         log.parent.mkdir(parents=True, exist_ok=True)
         with log.open("wb") as output:
-            process = subprocess.Popen([BINARIES / program], env=os.environ | SETTINGS | self.settings | settings,
+            process = subprocess.Popen([BINARIES / program], env=os.environ | self.settings | settings,
                                        stdin=subprocess.DEVNULL, stdout=output, stderr=output)
         self.stack.callback(process.wait)
         self.stack.callback(process.kill)
@@ -67,7 +68,7 @@ class Stack:
         deadline = time.monotonic() + START_SEC
         while time.monotonic() < deadline:
             with contextlib.suppress(OSError, ValueError):
-                with urllib.request.urlopen(url, timeout=2) as answer:
+                with urllib.request.urlopen(url, timeout=PATIENCE_SEC) as answer:
                     if json.load(answer):
                         return
             time.sleep(0.1)
@@ -87,13 +88,13 @@ class Stack:
     def put(self, key: str, value: object) -> str:
         """Writes a key. Returns its version."""
         request = urllib.request.Request(f"{self.kv}/kv/{key}", json.dumps({"value": value}).encode(), method="PUT")
-        with urllib.request.urlopen(request, timeout=2) as answer:
+        with urllib.request.urlopen(request, timeout=PATIENCE_SEC) as answer:
             return json.load(answer)["version"]
 
     def viewers(self, gateway: str) -> int:
         """The number of pages connected to a gateway; none if it is dead."""
         with contextlib.suppress(OSError):
-            with urllib.request.urlopen(f"{gateway}/metrics", timeout=2) as answer:
+            with urllib.request.urlopen(f"{gateway}/metrics", timeout=PATIENCE_SEC) as answer:
                 found = re.search(r"^gateway_event_viewers (\d+)", answer.read().decode(), re.MULTILINE)
                 return int(found[1]) if found else 0
         return 0
@@ -109,7 +110,7 @@ class Stack:
 
 
 @contextlib.contextmanager
-def running_stack(settings: dict[str, str] | None = None) -> Iterator[Stack]:
-    """All programs, until the end of the block."""
+def running_stack(name: str, settings: dict[str, str] | None = None) -> Iterator[Stack]:
+    """All programs, until the end of the block. `name` keeps their logs apart from those of other tests."""
     with contextlib.ExitStack() as stack:
-        yield Stack(stack, settings or {})
+        yield Stack(stack, name, settings or {})

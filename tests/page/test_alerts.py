@@ -62,16 +62,8 @@ def expect_events(events: list[dict[str, Any]], kind: str) -> None:
 
 
 def command(system: System, *words: str) -> str:
-    """The output of a command. It is repeated after a failure, because requests time out on a busy machine."""
     line: list[str | Path] = [PROGRAM, *words, "--url", system.lb]
-    runs = []
-
-    def succeeds() -> bool:
-        runs.append(subprocess.run(line, capture_output=True, text=True, timeout=WAIT_SEC, check=False))
-        return runs[-1].returncode == 0
-
-    assert wait_for(succeeds, WAIT_SEC), runs[-1]
-    return str(runs[-1].stdout)
+    return subprocess.check_output(line, text=True, timeout=WAIT_SEC)
 
 
 def top(system: System) -> str:
@@ -89,8 +81,12 @@ def change_drone(system: System, drone: str, **fields: object) -> None:
 
 def carried_order(system: System, drone_type: str) -> dict[str, Any]:
     """An order whose parcel has just come on board a drone of this type."""
-    drones = wait_for(lambda: system.call("GET", "/drones")["items"], WAIT_SEC)
-    drone = next(drone for drone in drones if drone["type"] == drone_type)
+
+    def find() -> Any:
+        # The simulator registers its drones one by one.
+        return next((drone for drone in system.call("GET", "/drones")["items"] if drone["type"] == drone_type), None)
+
+    drone = wait_for(find, WAIT_SEC)
     way = {"origin": drone["pos"], "destination": {"lat": 41.85, "lon": 12.50}}
     order = way | {"weight": {"light": 1, "heavy": 9}[drone_type], "reference": "A-1042"}
     path = "/deliveries/" + system.call("POST", "/deliveries", order)["id"]

@@ -1,12 +1,13 @@
 """What the page shows while the dispatcher or all gateways are down."""
 
+import contextlib
 import os
 import re
 import subprocess
 from pathlib import Path
 
 from layout import check_layouts, each_layout
-from one_process import PROGRAM, wait_for
+from one_process import PROGRAM, reserve_port, wait_for
 from people import serious_faults
 from playwright.sync_api import Locator, Page, expect
 from small_system import WAIT_SEC, System, request, running, started
@@ -60,8 +61,10 @@ def test_the_cluster_view_lists_the_dispatchers(page: Page, system: System, tmp_
     count, rows = page.locator("#dispatchers-count"), page.locator("#dispatchers-table tr")
     expect(count).to_have_text("1 running")
     # A dispatcher works without a broker, and nothing listens on that port.
-    settings = {"LISTEN": "127.0.0.1:0", "KV_URL": system.kv, "RABBIT_URL": "amqp://127.0.0.1:1"}
-    with started([PROGRAM.with_name("dispatcher")], tmp_path / "second.log", settings):
+    with contextlib.ExitStack() as stack:
+        broker = f"amqp://127.0.0.1:{reserve_port(stack)}"
+        settings = {"LISTEN": "127.0.0.1:0", "KV_URL": system.kv, "RABBIT_URL": broker}
+        stack.enter_context(started([PROGRAM.with_name("dispatcher")], tmp_path / "second.log", settings))
         expect(count).to_have_text("2 running")
     expect(rows).to_contain_text([re.compile(r"running\d s ago"), re.compile(r"silent\d+ s ago")])
     expect(count).to_have_text("1 running")

@@ -49,7 +49,7 @@ def test_a_real_fleet_keeps_the_built_in_promises(page: Page, tmp_path: Path) ->
         plain = r"Delivered within 1 h 24 min\s*\?\s*100 %\s*Kept: the target is 95 %\s*Half within 15 min$"
         expect(tile).to_have_text(re.compile(plain), use_inner_text=True)
         expect(page.get_by_test_id("slo-assign")).to_contain_text("Assigned within 18 min 40 s")
-        expect(page.get_by_test_id("trouble")).not_to_contain_text("Promise")
+        expect(page.get_by_test_id("trouble")).not_to_contain_text(re.compile("Assigned|Delivered"))
         assert verdicts(system) == {"assigned in 1120 s": "kept", "delivered in 5040 s": "kept"}
         for _ in each_layout(page, "promises"):
             assert not re.search(r"p(50|95|99)", page.inner_text("#live-view"))

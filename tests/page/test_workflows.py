@@ -20,6 +20,12 @@ SETTINGS = {"CHAOS": "1", "SLO_FILE": str(Path(__file__).with_name("no-time-limi
 API = "/api/v1"
 # More digits than a double has.
 LONG_NUMBER = 12345678901234567890123
+CHANGE_AND_MEASURE = """async (banner, text) => {
+  banner.textContent = text;
+  await null;
+  banner.getBoundingClientRect();
+  await new Promise(requestAnimationFrame);
+}"""
 Step = dict[str, Any]
 
 
@@ -214,6 +220,11 @@ def test_updates_and_an_outage_move_nothing_from_under_the_pointer(page: Page, s
     system.call("POST", "/chaos/dispatcher/start")
     expect(page.get_by_test_id("trouble")).not_to_contain_text("Nobody dispatches")
     check_place()
+
+    # On a busy machine, something measures the page between a change of the banner and the next frame.
+    for text in ("Trouble", ""):
+        page.get_by_test_id("trouble").evaluate(CHANGE_AND_MEASURE, text)
+        check_place()
 
     page.route(f"**{API}/**", lambda route: route.fulfill(status=503, json={"message": "no route"}))
     error = page.locator("#workflows-error")

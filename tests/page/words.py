@@ -4,7 +4,7 @@ import re
 
 from playwright.sync_api import Page
 
-from checks import Checks, wait_for
+from checks import PATIENCE_SEC, Checks, wait_for
 
 # All text, including text that is read aloud or shown on hover. Digits become 0, so that changing figures do not make a sentence look different.
 TEXTS = """() => {
@@ -38,7 +38,7 @@ def speaks_both(checks: Checks, page: Page, what: str) -> None:
         return not same
 
     # Tables and cards are updated with their next figures.
-    checks.check(f"{what}: no text stays English in Italian", wait_for(all_translated, 5, page), same[:8])
+    checks.check(f"{what}: no text stays English in Italian", wait_for(all_translated, PATIENCE_SEC, page), same[:8])
     points = [text for text in texts(page) if DECIMAL_POINT.search(text)]
     checks.check(f"{what}: numbers have the Italian form", not points, points[:8])
     names = [text for text in english | texts(page) if KEY.fullmatch(text)]

@@ -5,10 +5,10 @@ import socket
 import ssl
 import time
 
-from installation import PATIENCE_SEC, Installation, load, wait_for
+from installation import PATIENCE_SEC, Installation, load, promised, reserve_port_base, wait_for
 from tenants import run_workflow
 
-RELOAD_SEC = 10
+RELOAD_SEC = promised(10)
 NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 
 
@@ -73,7 +73,7 @@ def check_work(checks, system):
     values = [str(number) * 900_000 for number in range(6)]
     got = [system.call("lb", f"PUT /kv/large:{value[0]}", system.admin, {"value": value}).status for value in values]
     read = system.call("lb", "POST /kv/batch", system.admin, {"ops": [{"op": "get", "key": f"large:{value[0]}"} for value in values]})
-    checks.check("megabytes pass lb with TLS on both sides", [result.get("value") for result in read.body["results"]] == values, got)
+    checks.check("megabytes pass lb with TLS on both sides", read.status == 200 and [result.get("value") for result in read.body["results"]] == values, (got, str(read)[:300]))
 
 
 def check_broker(checks, system):
@@ -82,8 +82,10 @@ def check_broker(checks, system):
         listener.settimeout(PATIENCE_SEC)
 
         def greeting(folder):
+            connection = listener.accept()[0]
+            connection.settimeout(PATIENCE_SEC)
             try:
-                with context(system, folder, ssl.Purpose.CLIENT_AUTH).wrap_socket(listener.accept()[0], server_side=True) as client:
+                with context(system, folder, ssl.Purpose.CLIENT_AUTH).wrap_socket(connection, server_side=True) as client:
                     return client.recv(4)
             except (ssl.SSLError, ConnectionError):
                 return b""
@@ -158,6 +160,6 @@ def check_doctor(checks, system):
     system.folder.chmod(0o755)
     (system.folder / "secret").chmod(0o644)
     settings = files("soon") | {"TLS_CA": "certs/ca.pem", "LB_CERT": "expired/cert.pem", "SECRET_FILE": "secret", "RABBIT_PASS": "guest"}
-    said = system.run("dronedispatch doctor", **settings).stdout
+    said = system.run(f"env PATH= {system.program('dronedispatch')} doctor --port-base {reserve_port_base(system)}", **settings).stdout  # without Docker
     for finding in ("soon/cert.pem expires in 4 days", "expired/cert.pem has expired", "secret is readable", "RABBIT_PASS has a default"):
         checks.check(f"doctor says: {finding}", finding in said, said)

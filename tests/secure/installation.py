@@ -15,13 +15,13 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from one_process import LOGS, PROGRAM, Checks, reserve_port, wait_for  # noqa: E402, F401
+from one_process import JUDGES_SPEED, LOGS, PATIENCE_SEC, PROGRAM, Checks, promised, reserve_port, reserve_port_base, wait_for  # noqa: E402, F401
 
 STORES = ["kvstore_a", "kvstore_b", "kvstore_c"]
 SERVERS = [*STORES, "kvfront", "gateway", "gateway_2", "dispatcher", "drone", "distributor", "workflow", "lb"]
 ORDER = {"origin": {"lat": 41.89, "lon": 12.49}, "destination": {"lat": 41.9, "lon": 12.48}, "weight": 1.5}
 BROKER_PASSWORD = "not-the-default-password"
-PATIENCE_SEC = 60
+LOAD_CALLS = 10  # of each client at least, however slow the machine is
 
 Answer = collections.namedtuple("Answer", "status body headers")
 
@@ -166,24 +166,40 @@ class Receiver(http.server.ThreadingHTTPServer):
             """Logs nothing."""
 
 
+def chunks(stream):
+    """What a stream sends until it ends. Its heartbeats would keep the socket's own timeout from ever running out."""
+    deadline = time.monotonic() + PATIENCE_SEC
+    while chunk := (stream.fp if stream.status == 101 else stream).read1(65536):
+        yield chunk
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"the stream is still open after {PATIENCE_SEC} s")
+
+
 @contextlib.contextmanager
 def load(*clients):
-    """Calls each function again and again in a thread of its own. Yields a list for each, of when a call began and what it returned."""
+    """Calls each function again and again in a thread of its own. Yields a list for each, of when a call began and what it returned.
+
+    The pauses grow with the time that calls take, so that about one is under way at any time. Without them, the clients would overload a
+    slow machine, where servers are right to refuse requests.
+    """
     ended, results = threading.Event(), [[] for _ in clients]
 
     def repeat(client, own):
         while not ended.is_set():
+            begun = time.monotonic()
             try:
-                own.append((time.monotonic(), client()))
+                own.append((begun, client()))
             except (OSError, http.client.HTTPException) as error:
-                own.append((time.monotonic(), repr(error)))
+                own.append((begun, repr(error)))
+            ended.wait(0 if JUDGES_SPEED else min(1, (time.monotonic() - begun) * (len(clients) - 1)))
 
     threads = [threading.Thread(target=repeat, args=pair) for pair in zip(clients, results)]
     for thread in threads:
         thread.start()
     try:
-        wait_for(lambda: all(results), PATIENCE_SEC, 0.05)
+        assert wait_for(lambda: all(results), PATIENCE_SEC, 0.05), results
         yield results
+        assert wait_for(lambda: min(map(len, results)) >= LOAD_CALLS, PATIENCE_SEC, 0.05), results
     finally:
         ended.set()
         for thread in threads:

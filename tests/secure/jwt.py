@@ -6,7 +6,7 @@ import json
 import subprocess
 import time
 
-from installation import Receiver
+from installation import PATIENCE_SEC, Receiver
 
 ALGORITHMS = {"RS256": "RSA", "ES256": "EC -pkeyopt ec_paramgen_curve:P-256", "EdDSA": "ED25519"}
 
@@ -33,7 +33,7 @@ class Issuer(Receiver):
         ]}
 
     def openssl(self, line):
-        return subprocess.run(["openssl", *line.split()], cwd=self.folder, capture_output=True, check=True).stdout
+        return subprocess.run(["openssl", *line.split()], cwd=self.folder, capture_output=True, timeout=PATIENCE_SEC, check=True).stdout
 
     def sign(self, key, message):
         (self.folder / "message").write_bytes(message)

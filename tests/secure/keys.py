@@ -3,15 +3,16 @@
 import base64
 import concurrent.futures
 import hashlib
+import itertools
 import json
 import pathlib
 import subprocess
 import time
 import zlib
 
-from installation import PATIENCE_SEC, SERVERS, Receiver, load, wait_for
+from installation import PATIENCE_SEC, SERVERS, Receiver, chunks, load, promised, wait_for
 
-REVOKED_SEC = 2
+REVOKED_SEC = promised(2)
 
 
 def made_up(key_id):
@@ -114,6 +115,13 @@ def log_in(system, key, **headers):
     return cookie, {"Cookie": cookie.split(";")[0]}
 
 
+def end_of(stream):
+    """When the server ends the stream."""
+    for _ in chunks(stream):
+        pass
+    return time.monotonic()
+
+
 def check_revocation(checks, system):
     victim, other = (system.key("viewer", "metrics", "kv:load:") for _ in range(2))
     local, session = log_in(system, victim)
@@ -128,14 +136,20 @@ def check_revocation(checks, system):
     client = lambda *request: lambda: system.call(*request).status  # noqa: E731
     victims = [client(server, "HEAD /metrics", victim) for server in SERVERS] + [client("lb", "GET /zones", None, None, session)]
     others = [client("lb", "GET /zones", other), client("kvfront", "PUT /kv/load:1", other, {"value": 1})]
+    revision = lambda: system.call("kvfront", "GET /kv/auth:revision", system.admin).body["version"]  # noqa: E731
+    old_revision = revision()
     with load(*others, *victims) as results, concurrent.futures.ThreadPoolExecutor() as pool:
-        ends = [pool.submit(lambda s: ((s.fp if s.status == 101 else s).read(), time.monotonic())[1], stream) for stream in streams]
+        ends = [pool.submit(end_of, stream) for stream in streams]
         begun_at = time.monotonic()
         system.revoke(victim)
         revoked_at = time.monotonic()
         are_refused = wait_for(lambda: all(own[-1][1] == 401 for own in results[2:]), PATIENCE_SEC)
     last_sec = max(max(at for at, status in own if status == 200) for own in results[2:]) - revoked_at
     checks.check(f"under load, all servers refuse a revoked key after {last_sec:.2f} s", are_refused and last_sec < REVOKED_SEC)
+    checks.check("the revocation is announced, so no server waits for its next full scan", revision() != old_revision)
+    got = {server: [status for status, _ in itertools.groupby(status for _, status in own)] for server, own in zip(SERVERS, results[2:])}
+    is_early = any(status != 200 for own in results[2:] for (_, status), (ended_by, _) in zip(own, own[1:]) if ended_by < begun_at)
+    checks.check("each server accepts the key until then, and never after refusing it", not is_early and all(own == [200, 401] for own in got.values()), got)
     ends = [end.result() for end in ends]
     checks.check(f"its streams end after {max(ends) - revoked_at:.2f} s", begun_at < min(ends) and max(ends) < revoked_at + 2 * REVOKED_SEC)
     got = [status for own in results[:2] for _, status in own]
@@ -194,7 +208,7 @@ def check_leaks(checks, system):
     everything = {"SECRET_FILE": "", "SECRET": system.admin, "API_KEY": system.admin}
     commands = [[system.program(name)] for name in [*SERVERS, "ordergen", "dronedispatch"]]
     commands += [[system.program("dronedispatch"), *words.split()] for words in ("key create", "audit", "kv get", "top")]
-    helps = [subprocess.run([*command, "--help"], env=system.environment("lb") | everything, capture_output=True, check=True) for command in commands]
+    helps = [subprocess.run([*command, "--help"], env=system.environment("lb") | everything, capture_output=True, timeout=PATIENCE_SEC, check=True) for command in commands]
     places = {
         "logs": ("callbacks/leak", lambda: [system.log(name).read_text() for name in SERVERS]),
         "metrics": ("kvstore_http_requests", lambda: [system.call(name, "GET /metrics", metrics_key).body for name in SERVERS]),

@@ -1,6 +1,6 @@
 """One tenant learns nothing of another's orders, through any service."""
 
-from installation import ORDER, PATIENCE_SEC, Receiver, wait_for
+from installation import ORDER, PATIENCE_SEC, Receiver, chunks, wait_for
 
 
 def order_while_open(checks, system):
@@ -22,9 +22,9 @@ def check_orders(checks, system, old_order):
     with system.open("lb", "GET /events", b) as events:
         placed = [system.order(key, "same", ORDER | {"tenant": "a"}) for key in (default, a, b)]
         of_default, of_a, of_b = (answer.body["id"] for answer in placed)
-        heard = ""
+        heard, sent = "", chunks(events)
         while of_b not in heard:
-            heard += next(events).decode()
+            heard += next(sent).decode(errors="replace")
     got = [(answer.status, answer.body.get("tenant")) for answer in placed]
     checks.check("the same idempotency key and body make an order for each tenant", got == [(201, None), (201, "a"), (201, "b")], got)
     checks.check("and each repeats only its own", [system.order(key, "same").body["id"] for key in (default, a, b)] == [of_default, of_a, of_b])
