@@ -1,7 +1,7 @@
 # The whole system in containers:
 #
-#   docker compose up -d --build --scale gateway=3      then open http://127.0.0.1:8080/dashboard
-#   docker compose down                                 keeps the data; `down -v` forgets it
+#   docker compose up -d --build      then open http://127.0.0.1:8080/dashboard
+#   docker compose down               keeps the data; `down -v` forgets it
 #
 # Works with today's `docker compose` and with docker-compose 1.29.2.
 # Every ${NAME:-default} can be set in the environment or in a file `.env` next to this one. Program settings that are
@@ -33,11 +33,12 @@ x-healthcheck: &healthcheck
   interval: 5s
   timeout: 5s # the check itself gives up after 3 s
   retries: 5
-  start_period: 10s
+  start_period: 60s # a busy laptop must not fail `up`; the first success ends it
 
 x-common-environment: &common
   LOG: ${LOG:-info}
   LOG_FORMAT: ${LOG_FORMAT:-text}
+  IN_COMPOSE: "1" # `dronedispatch doctor` finds the other containers by their names
 
 # Traces: an OpenTelemetry collector (OTLP over HTTP), http://host:4318; empty: none are recorded.
 x-traces: &traces
@@ -94,7 +95,7 @@ x-kvstore: &kvstore
 services:
   rabbitmq:
     <<: *hardened
-    image: rabbitmq:3-management
+    image: ${RABBIT_IMAGE:-rabbitmq:4.2-management} # opens a volume of 3.13; for older ones see docs/operations.md
     hostname: rabbitmq # the broker's data belong to its host name
     # A broker that is stopped while it creates its database never starts again. So a first start that has not opened its port is
     # discarded; no client can have used it.
@@ -137,6 +138,10 @@ services:
       context: .
       dockerfile: deploy/Dockerfile
       target: ${IMAGE_TARGET:-runtime}
+      args:
+        PROFILE: ${PROFILE:-release}
+        BUILD_FROM: ${BUILD_FROM:-dependencies}
+        BUILD_JOBS:
     environment:
       <<: *kvstore_environment
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${KVSTORE_A_PORT:-9001}
@@ -208,8 +213,10 @@ services:
       SECURE: ${SECURE:-0}
     ports: []
 
-  gateway: # not published: lb finds every address of this name, `--scale gateway=N` adds some
+  gateway: # not published: lb finds every address of this name
     <<: *service
+    deploy:
+      replicas: ${GATEWAYS:-3}
     command: ["/usr/local/bin/gateway"]
     environment:
       <<: [*common, *inner_door, *broker, *traces]
@@ -367,7 +374,7 @@ services:
       EVENT_QUEUE_MAX:
     depends_on:
       <<: *kv_and_broker
-      gateway: { condition: service_started } # so that `up dispatcher drone --scale gateway=3` starts gateways
+      gateway: { condition: service_started } # so that `up dispatcher drone` starts gateways
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "/usr/local/bin/drone-sim", "--check-health"]
@@ -456,7 +463,7 @@ services:
       lb: { condition: service_healthy }
 
   # etcd as the KV's engine, when asked for (docs/etcd.md):
-  #   KV_BACKENDS=etcd://etcd_a,etcd_b,etcd_c docker compose --profile etcd up -d --build --scale gateway=3
+  #   KV_BACKENDS=etcd://etcd_a,etcd_b,etcd_c docker compose --profile etcd up -d --build
   etcd_a: &etcd
     <<: *hardened
     build: { context: deploy/etcd, network: host }
@@ -544,11 +551,22 @@ services:
     environment:
       <<: [*common, *door]
       CHAOS: "1"
+      IN_COMPOSE: "0" # all its services are in this container
       PUBLISHED: ${BIND_ADDR:-127.0.0.1}:${CHAOS_PORT:-8090}
     ports: ["${BIND_ADDR:-127.0.0.1}:${CHAOS_PORT:-8090}:8080"]
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "/usr/local/bin/lb", "--check-health"]
+
+  # Not a server: `docker compose build compiled` keeps the compiler's results for BUILD_FROM (docs/operations.md).
+  compiled:
+    <<: *hardened
+    image: dronedispatch:compiled
+    build:
+      <<: *build
+      target: builder
+    profiles: [compiled]
+    command: ["true"]
 
 volumes:
   distributor_data:

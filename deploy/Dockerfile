@@ -9,6 +9,9 @@
 
 ARG BASE_IMAGE=debian:bookworm-slim
 ARG RUST_IMAGE=rust:1.95-bookworm
+# What the compiler starts from. With an earlier image of the target `builder`, only the crates that differ from it
+# and their dependents are compiled: docs/operations.md, "Rebuild after an edit".
+ARG BUILD_FROM=dependencies
 
 # What runs: an unprivileged user that owns /data, and no service manager.
 FROM ${BASE_IMAGE} AS runtime-base
@@ -26,30 +29,26 @@ CMD ["dronedispatch", "up", "--data-dir", "/data", "--bind", "0.0.0.0"]
 FROM runtime-base AS prebuilt
 COPY deploy/prebuilt/ /usr/local/bin/
 
-# The workspace with every source file emptied: changes only when a manifest or the list of files does, so that the
-# layer with the compiled dependencies below survives ordinary edits.
-FROM ${BASE_IMAGE} AS manifests
-WORKDIR /src
+# Runs after any change, in a moment. The stages below are cached by the contents of what they copy from it.
+FROM ${BASE_IMAGE} AS selected
+WORKDIR /checkout
 COPY . .
-RUN echo 'fn main() {}' > /tmp/empty.rs \
- && find . -type f ! -name Cargo.toml ! -name Cargo.lock ! -name '*.rs' ! -path './.cargo/*' -delete \
- && find . -name '*.rs' -exec cp /tmp/empty.rs '{}' ';' \
- && find . -exec touch -d @0 '{}' +
+RUN sh deploy/image/select-sources /selected
 
-FROM ${RUST_IMAGE} AS builder
-# Another profile than `dist` is for trying this file out quickly.
+FROM ${RUST_IMAGE} AS dependencies
+# `dist` is what is shipped. Compose passes `release`, which has no LTO.
 ARG PROFILE=dist
+# How many compilers run at once; by default as many as cores and memory allow.
+ARG BUILD_JOBS
 WORKDIR /src
-COPY --from=manifests /src/ ./
-RUN cargo build --locked --profile ${PROFILE} --workspace --bins
-COPY . .
-# The files keep their dates of the context, which may be older than the build of the emptied ones.
-RUN find . -name '*.rs' -not -path './target/*' -exec touch {} + \
- && cargo build --locked --profile ${PROFILE} --workspace --bins \
- && mkdir /programs \
- && cd "target/$(if [ "$PROFILE" = dev ]; then echo debug; else echo "$PROFILE"; fi)" \
- && find . -maxdepth 1 -type f -executable -exec cp {} /programs/ ';' \
- && test -x /programs/dronedispatch
+COPY --from=selected /selected/skeleton/ /new/
+RUN sh /new/deploy/image/compile /new /programs
+
+FROM ${BUILD_FROM} AS builder
+ARG PROFILE=dist
+ARG BUILD_JOBS
+COPY --from=selected /selected/sources/ /new/
+RUN sh /new/deploy/image/compile /new /programs
 
 FROM runtime-base AS runtime
 COPY --from=builder /programs/ /usr/local/bin/

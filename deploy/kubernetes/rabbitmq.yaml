@@ -13,7 +13,7 @@ spec:
       enableServiceLinks: false
       containers:
         - name: rabbitmq
-          image: rabbitmq:3-management
+          image: rabbitmq:4.2-management
           env:
             - { name: RABBITMQ_DEFAULT_USER, value: drone }
             - { name: RABBITMQ_DEFAULT_PASS, valueFrom: { secretKeyRef: { name: secrets, key: RABBIT_PASS } } }

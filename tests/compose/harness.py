@@ -29,6 +29,7 @@ UNHARDENED = LOG.with_name("compose-unhardened.yml")
 PROJECT = f"ddtest{os.getpid()}"
 IMAGE = "dronedispatch:test"
 GATEWAYS = 3
+ACCEPTED = (201, 200)  # a new order with a key gets 200 if it was slow enough to be repeated inside the system
 RABBIT_USER = "drone"
 RABBIT_PASS = """p@ss/w?rd#1: %2f$HOME&"it's"+{}"""  # characters that are special in URLs, shells or YAML
 
@@ -109,9 +110,9 @@ def id_of(answer):
 
 
 class System:
-    """The containers of this run."""
+    """The containers of this run. `folder` has compose.yml and its .env."""
 
-    def __init__(self):
+    def __init__(self, folder=ROOT):
         LOG.parent.mkdir(parents=True, exist_ok=True)
         LOG.write_text("", encoding="utf-8")
         self.compose_command = compose_commands()[0]
@@ -130,11 +131,13 @@ class System:
         self.environment |= dict(zip(PORTS, map(str, free_ports(len(PORTS))), strict=True))
         self.lb = f"http://127.0.0.1:{self.environment['LB_PORT']}"
         self.kvfront = f"http://127.0.0.1:{self.environment['KVFRONT_PORT']}"
+        self.statuses = set()  # of the answers to `orders`
+        self.folder = folder
         self.file = "compose.yml"
 
     def compose(self, *arguments, limit_sec=COMMAND_SEC):
         """Runs Compose on this project."""
-        project = ["--project-directory", ROOT, "-f", self.file]
+        project = ["--project-directory", self.folder, "-f", self.folder / self.file]
         return command([*self.compose_command, *project, *arguments], limit_sec, self.environment)
 
     @contextlib.contextmanager
@@ -155,7 +158,7 @@ class System:
         """Starts everything, as in the README, or some services and those they need."""
         begin = time.monotonic()
         options = ["-d", "--build"] if build else ["-d"]
-        self.compose("up", *options, "--scale", f"gateway={GATEWAYS}", *services, limit_sec=UP_SEC)
+        self.compose("up", *options, *services, limit_sec=UP_SEC)
         print(f"# up returned after {time.monotonic() - begin:.0f} s", flush=True)
 
     def broker(self, path):
@@ -200,7 +203,8 @@ class System:
         ids = []
         for _ in range(count):
             status, body = self.order(str(uuid.uuid4()))
-            if status == 201:
+            self.statuses.add(status)
+            if status in ACCEPTED:
                 ids.append(body["id"])
             else:
                 print(f"# POST /deliveries: {status} {body}", flush=True)
@@ -232,11 +236,18 @@ class System:
             if show_states:
                 print(f"# containers at the end: {self.states()}\n# their logs: {LOG.relative_to(ROOT)}", flush=True)
         if keep:
-            print(f"# running at {self.lb}; end it with: docker-compose -p {PROJECT} down -v", flush=True)
+            print(f"# running at {self.lb}; end it with: docker-compose -p {PROJECT} --profile four-nodes down -v", flush=True)
             return
         with contextlib.suppress(Failed):
             self.compose("down", "-v", "--remove-orphans", "-t", "2")
         subprocess.run(["docker", "rmi", "-f", IMAGE], capture_output=True, timeout=COMMAND_SEC, check=False)
+
+
+def copy_project(folder):
+    """Copies what Compose needs for the `prebuilt` image, so that a test can write .env without touching the user's."""
+    shutil.copy(ROOT / "compose.yml", folder)
+    for name in ("deploy", "scripts"):
+        shutil.copytree(ROOT / name, folder / name)
 
 
 def build(programs=None):

@@ -1,0 +1,175 @@
+"""Runs the commands of docs/break-it.md against the containers, and compares the results with the page's promises."""
+
+import re
+import subprocess
+from pathlib import Path
+
+from harness import GATEWAYS, ROOT, UP_SEC, Failed, System, http
+from one_process import Checks, promised, wait_for
+
+# How the blocks begin that the page gives for the single process only.
+SINGLE_PROCESS = ("export PATH=", "dronedispatch & ")
+ACCEPTED = r'HTTP/1.1 20[01].*?"id":"([^"]+)"'
+OUTAGE_SEC = 2  # the longest that requests may fail when one kvstore dies
+SETTLE_SEC = 120  # until the system has reacted to a fault or to its end
+
+
+class Page:
+    """The page's commands. Only the ports, an order's id, the load's rate and the simulator's path are filled in."""
+
+    def __init__(self, checks: Checks, system: System, programs: Path) -> None:
+        self.checks, self.system = checks, system
+        text = (ROOT / "docs/break-it.md").read_text(encoding="utf-8")
+        for ours, port in ((system.lb, 8080), (system.kvfront, 9000)):
+            text = text.replace(f"127.0.0.1:{port}", ours.removeprefix("http://"))
+        # The script would compile it once more, optimised.
+        self.text = text.replace("scripts/simulate-kv", f"'{programs}/simulate-kv'")
+        self.left: dict[str, list[str]] = {}
+        for section in self.text.split("\n## "):
+            blocks = [b for b in re.findall(r"```sh\n(.*?)```", section, re.S) if not b.startswith(SINGLE_PROCESS)]
+            # A command goes on in indented lines, and in the line that closes them.
+            self.left[section.splitlines()[0]] = re.findall(r"(?m)^.+(?:\n(?: |}|done).*)*", "".join(blocks))
+        helpers, self.up, order, self.doctor = self.take("Set up the command line")
+        # The helpers pause for a reader. These checks wait for conditions instead.
+        self.prelude = f"{helpers}\n{order}\nsleep() {{ :; }}\n"
+
+    def take(self, heading: str) -> list[str]:
+        """The commands of a section, which then counts as run."""
+        return self.left.pop(heading)
+
+    def run(self, *commands: str, may_fail: bool = False) -> str:
+        """Both outputs of the commands, in one shell."""
+        done = subprocess.run(
+            ["bash", "-ec", self.prelude + "\n".join(commands)],
+            cwd=self.system.folder,
+            env=self.system.environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=UP_SEC,
+        )
+        if done.returncode != 0 and not may_fail:
+            raise Failed(f"{commands} ended with {done.returncode}:\n{done.stdout[-3000:]}")
+        return done.stdout
+
+    def expect(self, what: str, command: str, pattern: str, limit_sec: int = 0) -> str:
+        """Checks a command's output, polling for `limit_sec`. Returns the pattern's last group."""
+        said = ""
+
+        def matches() -> re.Match[str] | None:
+            nonlocal said
+            said = self.run(command, may_fail=True)
+            return re.search(pattern, said, re.S)
+
+        match = wait_for(matches, limit_sec)
+        self.checks.check(what, bool(match), f"`{command}`: {said[-3000:]}")
+        return str(match[match.lastindex or 0]) if match else ""
+
+    def await_voting(self) -> None:
+        def all_vote() -> bool:
+            status, cluster = http("GET", f"{self.system.kvfront}/cluster")
+            return status == 200 and all(node["up"] and node["standing"] == "voting" for node in cluster["nodes"])
+
+        self.checks.check("all nodes vote", wait_for(all_vote, SETTLE_SEC), "see GET /cluster")
+
+    def await_delivery(self, what: str, ids: list[str]) -> None:
+        left = self.system.undelivered(ids)
+        self.checks.check(what, not left, left)
+
+
+def a_node_fails(page: Page) -> None:
+    stop, order, explain = page.take("A node fails")
+    page.expect("in a container, doctor finds nothing ill", page.doctor, "all is well|nothing has to be", SETTLE_SEC)
+    ids = page.system.orders(2)
+    page.run(stop)
+    one = page.expect("an order is accepted without kvstore_b", order, ACCEPTED, promised(OUTAGE_SEC))
+    ids += [one, *page.system.orders(8)]
+    page.checks.check("from then on, every order is accepted", len(ids) == 11, ids)
+    page.expect("`kv explain` shows the dead node", explain.replace("ID", one), r"kvstore_b +\w+ +down", SETTLE_SEC)
+    page.expect("doctor names the dead node", page.doctor, r"ILL +kvstore_b +port 9000: nobody listens")
+    page.await_delivery("the orders around the death of kvstore_b are delivered", ids)
+    state = "docker inspect -f '{{.State.Status}} {{.State.Health.Status}}' $(container_of kvstore_b)"
+    page.expect("the killed kvstore stayed down meanwhile", state, "^exited")
+    page.run("break_it kvstore_b start")
+    page.expect("started again, it becomes healthy", state, "running healthy", SETTLE_SEC)
+    page.await_voting()
+
+
+def a_node_joins(page: Page) -> str:
+    """Returns the lines that `ring add` has printed for .env."""
+    join, status, leave = page.take("A node joins")
+    ids = page.system.orders(2)
+    printed = page.expect("`ring add` completes, and prints lines for .env", join, r"change is complete.*\.env as:(.*)")
+    page.expect("the ring has four nodes", status, r"(?:kvstore_\w +\S+ +member.*){4}")
+    ids += page.system.orders(2)
+    page.expect("`ring remove` says that kvstore_d can be switched off", leave, "You can switch off kvstore_d now")
+    health = "docker inspect -f '{{.State.Health.Status}}' $(container_of kvstore_d)"
+    page.expect("kvstore_d is healthy outside the ring", health, "^healthy", SETTLE_SEC)
+    page.checks.check("orders around both changes are accepted", len(ids) == 4, ids)
+    page.await_delivery("orders around both changes are delivered", ids)
+    return "".join(re.findall(r"(?m)^  (\w+=.*\n)", printed))
+
+
+def nodes_fail(page: Page) -> None:
+    stop, order, start, again = page.take("Two nodes fail")
+    page.run(stop)
+    page.expect("one node alone accepts no order", order, "HTTP/1.1 503")
+    page.run(start)
+    page.expect("the order is accepted when the nodes are back", again, ACCEPTED, SETTLE_SEC)
+    page.await_voting()
+
+    pause, writes, start = page.take("A node hangs")
+    page.run(pause)
+    page.expect("writes go around a hung node", writes, r"(?:200 in \S+ s\n){4}", SETTLE_SEC)
+    page.run(start)
+    page.await_voting()
+
+    wipe, cluster = page.take("A disk is lost")
+    page.expect("a running node is not wiped", "break_it kvstore_a wipe", "stop it before")
+    page.run(wipe)
+    page.expect("a wiped node returns in its second generation", cluster, '"generation":2', SETTLE_SEC)
+    page.await_voting()
+
+
+def services_fail(page: Page) -> None:
+    stop, order, newest, start = page.take("The dispatcher fails")
+    page.run(stop)
+    four = page.expect("an order is accepted without the dispatcher", order, ACCEPTED, SETTLE_SEC)
+    page.expect("it stays pending", newest, f'(?=.*{four}).*"status":"pending"', SETTLE_SEC)
+    page.run(start)
+
+    stop, order, newest, start = page.take("The broker fails")
+    page.run(stop)
+    three = page.expect("an order is accepted without the broker", order, ACCEPTED)
+    page.await_delivery("both are delivered without the broker", [three, four])
+    page.expect("the list shows the order", newest, three, SETTLE_SEC)
+    page.run(start)
+
+
+def clients_compete(page: Page) -> None:
+    [race] = page.take("Race for a key")
+    page.expect("one of two wins the key", race, '(?=.*"ok":true).*"ok":false')
+    acquire = re.findall(r"`(curl [^`]*/lock/acquire/[^`]*)`", page.text)[0]
+    page.expect("a lock comes with a fence", acquire, '"fence"')
+    page.expect("a lower fence is refused", "\n".join(page.take("Locks and fencing")), "the key has seen the fence")
+    [simulate] = page.take("Find a protocol bug")
+    page.expect("the simulator finds the bug", simulate, "the shortest history that is wrong")
+
+
+def everything_crashes(page: Page) -> None:
+    order, kill, up, again = page.take("Everything crashes")
+    five = page.expect("an order is accepted before the crash", order, ACCEPTED)
+    page.run(kill, up)
+    page.expect("its repeat after the crash gives the same order", again, f"HTTP/1.1 200.*{five}", SETTLE_SEC)
+    gateways = page.system.containers("gateway")
+    page.checks.check(f"a plain `up -d` keeps {GATEWAYS} gateways", len(gateways) == GATEWAYS, gateways)
+
+
+def failures_under_load(page: Page) -> None:
+    load, faults, end = page.take("Failures under load")
+    page.await_voting()
+    # The page's rate is for optimised programs. With few orders under way, a slow machine only takes longer.
+    said = page.run(load.replace("--rate 20", "--rate 4 --concurrency 2"), faults, end)
+    verified = re.search(r"verified: each of [1-9]\d* accepted orders exists exactly once", said)
+    page.checks.check("under load, no order is lost or doubled", bool(verified), said)
